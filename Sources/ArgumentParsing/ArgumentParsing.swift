@@ -17,7 +17,8 @@
 //     case .failure(let error): …      // error.text: standard error, exit code 64
 //     }
 //
-// Start with `ToolCommand`; `Declarations` has the kinds of things that can be declared.
+// Start with `ToolCommand`; `Declarations` has the kinds of things that can be declared. `Installation` makes a configuration
+// file, a man page and completions of the same declarations.
 
 /// Exit code of a program that was called wrongly (EX_USAGE of sysexits.h).
 package let usageExitCode: Int32 = 64

@@ -6,10 +6,13 @@ package protocol ArgumentValue: Sendable {
     static var expectation: String { get }
     /// How a default is shown in help.
     var argumentText: String { get }
+    /// The words that a shell offers; none where they can't be listed.
+    static var choices: [String] { get }
 }
 
 extension ArgumentValue {
     package var argumentText: String { "\(self)" }
+    package static var choices: [String] { [] }
 }
 
 extension String: ArgumentValue {
@@ -45,6 +48,7 @@ extension ArgumentValue where Self: RawRepresentable & CaseIterable, RawValue ==
     package init?(argument: String) { self.init(rawValue: argument) }
     package static var expectation: String { "one of " + allCases.map { "'\($0.rawValue)'" }.joined(separator: ", ") }
     package var argumentText: String { rawValue }
+    package static var choices: [String] { allCases.map(\.rawValue) }
 }
 
 /// Something that a command declares. Only the types of this file conform.
@@ -63,11 +67,15 @@ package struct DeclarationDescription: Sendable {
     var help: String
     var defaultText: String?
     var isRequired: Bool
+    var choices: [String] = []
     /// nil when the word is acceptable, else what was expected.
     var judge: @Sendable (String) -> String?
 
     /// Whether it is given by name, not by place.
     var isNamed: Bool { kind == .option || kind == .flag }
+
+    /// Whether a word is its name, long or short.
+    func isCalled(_ word: String) -> Bool { isNamed && (word == "--" + name || word == short.map { "-\($0)" }) }
 
     /// As it is written in messages: "--port <port>", "<node>".
     var title: String {
@@ -102,7 +110,7 @@ package struct Option<Value: ArgumentValue>: Declaration {
         self.fallback = fallback
         description = DeclarationDescription(
             kind: .option, name: name, short: short, placeholder: placeholder ?? name, help: help,
-            defaultText: fallback?.argumentText, isRequired: isRequired,
+            defaultText: fallback?.argumentText, isRequired: isRequired, choices: Value.choices,
             judge: { word in
                 guard let value = Value(argument: word) else { return Value.expectation }
                 return problem?(value)

@@ -46,14 +46,8 @@ enum Help {
         }
         text += "\n" + wrap("USAGE: " + usage(path), indent: 7) + "\n"
         let places = command.declarations.filter { !$0.isNamed }
-        text += section("ARGUMENTS", places.map { ($0.title, help($0)) })
-        var options: [(String, String)] = []
-        for declared in named(path).reversed().flatMap({ $0 }) {
-            options.append(((declared.short.map { "-\($0), " } ?? "") + declared.title, help(declared)))
-        }
-        if path[0].version != nil { options.append(("--version", "Show the version.")) }
-        options.append(("-h, --help", "Show help information."))
-        text += section("OPTIONS", options)
+        text += section("ARGUMENTS", places.map(row))
+        text += section("OPTIONS", named(path).reversed().joined().map(row) + builtIn(path))
         let subcommands = command.subcommands.filter { !$0.isHidden }
         text += section("SUBCOMMANDS", subcommands.map { ($0.name, $0.abstract) })
         if !subcommands.isEmpty {
@@ -62,6 +56,19 @@ enum Help {
             text += "\n  See '\(first) help \(middle)<subcommand>' for detailed help.\n"
         }
         return text
+    }
+
+    /// How it is written, and what it means.
+    static func row(_ declared: DeclarationDescription) -> (String, String) {
+        ((declared.short.map { "-\($0), " } ?? "") + declared.title, help(declared))
+    }
+
+    /// The rows of the options that nobody declares.
+    static func builtIn<Action>(_ path: [ToolCommand<Action>]) -> [(String, String)] {
+        var rows: [(String, String)] = []
+        if let installation = path[path.count - 1].installation { rows.append(("--generate <kind>", installation.help)) }
+        if path[0].version != nil { rows.append(("--version", "Show the version.")) }
+        return rows + [("-h, --help", "Show help information.")]
     }
 
     private static func help(_ declared: DeclarationDescription) -> String {

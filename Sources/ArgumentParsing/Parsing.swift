@@ -33,6 +33,10 @@ struct Parsing<Action: Sendable> {
                 throw .message(Help.text(path))
             } else if word == "--version", let version = path[0].version {
                 throw .message(version + "\n")
+            } else if word == "--generate", let installation = current.installation {
+                throw .message(try installation.generated(words.first, for: current))
+            } else if word == "--complete" && current.installation != nil {
+                throw .message(Completion.candidates(current, words))
             } else if word.utf8.count > 1 && word.hasPrefix("-") && (!Parsing.isNumber(word) || find(word) != nil) {
                 try named(word)
             } else if !current.subcommands.isEmpty {
@@ -55,6 +59,7 @@ struct Parsing<Action: Sendable> {
             throw values.words.isEmpty ? .message(Help.text(path)) : .usage("Missing expected subcommand")
         }
         try refuseUnheard()
+        try path[0].installation?.configuration?.complete(&values, of: path[0].declarations)
         for command in path {
             for declared in command.declarations where declared.isRequired && !isGiven(declared) {
                 throw .usage("Missing expected \(declared.kind == .option ? "option" : "argument") '\(declared.title)'")
@@ -140,13 +145,7 @@ struct Parsing<Action: Sendable> {
     }
 
     private func find(_ given: String) -> DeclarationDescription? {
-        for command in path.reversed() {
-            for declared in command.declarations where declared.isNamed {
-                if given == "--" + declared.name { return declared }
-                if let short = declared.short, given == "-\(short)" { return declared }
-            }
-        }
-        return nil
+        path.reversed().flatMap(\.declarations).first { $0.isCalled(given) }
     }
 }
 

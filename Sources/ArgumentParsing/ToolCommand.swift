@@ -12,14 +12,14 @@ package enum Invocation<Action: Sendable>: Sendable {
 package struct UsageError: Error, Equatable, Sendable {
     /// What is wrong, in one line without a full stop.
     package var message: String
-    /// The usage line of the command.
+    /// The usage line of the command; empty when the mistake is in a file.
     package var usage: String
     /// The command as it was called: "kvctl cluster up".
     package var command: String
 
     /// Everything to print.
     package var text: String {
-        "Error: \(message)\nUsage: \(usage)\n  See '\(command) --help' for more information.\n"
+        "Error: \(message)\n" + (usage.isEmpty ? "" : "Usage: \(usage)\n") + "  See '\(command) --help' for more information.\n"
     }
 }
 
@@ -41,6 +41,7 @@ package struct ToolCommand<Action: Sendable>: Sendable {
     var otherwise: (rest: String, action: Action)?
     /// Whether help leaves it out.
     var isHidden = false
+    var installation: Installation?
 
     /// A command that does something.
     ///
@@ -100,6 +101,7 @@ package struct ToolCommand<Action: Sendable>: Sendable {
             switch error {
             case .message(let text): return .message(text)
             case .usage(let message): return .failure(parsing.error(message))
+            case .file(let message): return .failure(UsageError(message: message, usage: "", command: name))
             }
         }
     }
@@ -109,4 +111,6 @@ package struct ToolCommand<Action: Sendable>: Sendable {
 enum Interruption: Error {
     case message(String)
     case usage(String)
+    /// The configuration file is wrong.
+    case file(String)
 }

@@ -105,6 +105,8 @@ package struct ServerInformation: Sendable {
     package var clientPort: UInt16 = 0
     package var clientAddress = ""
     package var executable = ""
+    /// Empty without a configuration file.
+    package var configurationPath = ""
     package var operatingSystem = "Linux"
     package var architecture = "64"
     package init() {}

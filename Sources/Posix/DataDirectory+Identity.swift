@@ -8,32 +8,41 @@ extension DataDirectory {
     /// - Throws: `identity` when it is another one's, damaged, or missing although there is data.
     package func identity(clusterID: ClusterID, nodeID: NodeID) throws(PosixError) -> NodeIdentity {
         do throws(StorageError) {
-            let names = try list()
-            if !names.contains(NodeIdentity.fileName) {
-                if !names.isEmpty {
-                    throw .wrongIdentity(
-                        file: path,
-                        reason: "it has files, but no file \"\(NodeIdentity.fileName.text)\" that says whose they are; "
-                            + "restore that file, or give an empty directory with --data")
-                }
+            guard try DataDirectory.hasIdentity(among: try list(), path: path) else {
                 return try writeIdentity(NodeIdentity(clusterID: clusterID, nodeID: nodeID, salt: SystemClock.entropy()))
             }
             let found = try readIdentity()
-            if found.clusterID != clusterID {
-                throw .wrongIdentity(
-                    file: path,
-                    reason: "it belongs to cluster \(found.clusterID), and this node was started with --cluster-id \(clusterID); "
-                        + "start it with the right one, or give another directory with --data")
-            }
-            if found.nodeID != nodeID {
-                throw .wrongIdentity(
-                    file: path,
-                    reason: "it belongs to node \(found.nodeID), and this node was started with --id \(nodeID); "
-                        + "start it with the right one, or give another directory with --data")
-            }
+            try DataDirectory.require(found, clusterID: clusterID, nodeID: nodeID, path: path)
             return found
         } catch {
             throw .identity(path: path, reason: DataDirectory.reason(error))
+        }
+    }
+
+    /// False for an empty directory; any other one must have an identity.
+    static func hasIdentity(among names: [FileName], path: String) throws(StorageError) -> Bool {
+        if names.contains(NodeIdentity.fileName) { return true }
+        if !names.isEmpty {
+            throw .wrongIdentity(
+                file: path,
+                reason: "it has files, but no file \"\(NodeIdentity.fileName.text)\" that says whose they are; "
+                    + "restore that file, or give an empty directory with --data")
+        }
+        return false
+    }
+
+    static func require(_ found: NodeIdentity, clusterID: ClusterID, nodeID: NodeID, path: String) throws(StorageError) {
+        if found.clusterID != clusterID {
+            throw .wrongIdentity(
+                file: path,
+                reason: "it belongs to cluster \(found.clusterID), and this node was started with --cluster-id \(clusterID); "
+                    + "start it with the right one, or give another directory with --data")
+        }
+        if found.nodeID != nodeID {
+            throw .wrongIdentity(
+                file: path,
+                reason: "it belongs to node \(found.nodeID), and this node was started with --id \(nodeID); "
+                    + "start it with the right one, or give another directory with --data")
         }
     }
 
@@ -106,7 +115,7 @@ extension DataDirectory {
         }
     }
 
-    private static func reason(_ error: StorageError) -> String {
+    static func reason(_ error: StorageError) -> String {
         if case .wrongIdentity(_, let reason) = error { return reason }
         return error.description
     }

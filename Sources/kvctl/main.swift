@@ -10,7 +10,7 @@
 //
 // Start with `Tool`, which declares all commands, and `Subject`, which says what each works on; each has its file in
 // Commands/ or with its topic. Cluster/ runs processes, Net/ talks to servers, Status/ prints tables, Bench/ is the load
-// generator, Snapshot/ works on snapshots, Transfer/ on RDB files, Log/ on logs.
+// generator, Snapshot/ works on snapshots, Transfer/ on RDB files, Log/ on logs, Top/ is the live view.
 
 import ArgumentParsing
 import Glibc
@@ -18,7 +18,7 @@ import Glibc
 // A reader that went away (`kvctl keys '*' | head`) is an error to report, not a signal to die from.
 signal(SIGPIPE, SIG_IGN)
 
-switch Tool.command.parse(Array(CommandLine.arguments.dropFirst())) {
+switch Tool.command.installed(Tool.installation).parse(Array(CommandLine.arguments.dropFirst())) {
 case .message(let text): Console.output(text)
 case .failure(let error):
     Console.error(error.text)

@@ -19,6 +19,7 @@ struct LevelName: ArgumentValue {
         self.level = level
     }
     static var expectation: String { "one of 'debug', 'info', 'notice', 'warning', 'error'" }
+    static var choices: [String] { ["debug", "info", "notice", "warning", "error"] }
     var argumentText: String { Logger.name(of: level) }
 }
 

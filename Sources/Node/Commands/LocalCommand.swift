@@ -143,6 +143,8 @@ extension Node {
         case .configSet: configSet(connection)
         case .configResetStat: configResetStat(connection)
         case .configHelp: CommandHelp.reply("CONFIG", Node.configHelp, connection.writer)
+        case .configRewrite where !options.server.configurationPath.isEmpty:
+            replyError(connection, "ERR kvd never writes its config file: edit it, and restart the node")
         case .configRewrite: replyError(connection, "ERR The server is running without a config file")
         case .debugSleep: debugSleep(connection)
         case .debugReload: group.debugReload(connection)

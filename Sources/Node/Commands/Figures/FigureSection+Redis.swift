@@ -23,7 +23,7 @@ extension FigureSection {
             .gauge("uptime_in_days", "the same in days") { $0.node.uptimeSeconds / 86_400 },
             .constant("hz", "10"), .constant("configured_hz", "10"),
             .text("executable", "path of the program") { $0.node.options.server.executable },
-            .constant("config_file", ""),
+            .text("config_file", "what `kvd --config` names") { $0.node.options.server.configurationPath },
         ])
 
     static let clients = FigureSection(

@@ -1,0 +1,42 @@
+/// What an installed tool has beyond its command line. The files are made from its declarations: `tool --generate man`.
+package struct Installation: Sendable {
+    let manualSections: [(title: String, text: String)]
+    let configuration: ConfigurationFile?
+
+    /// - Parameters:
+    ///   - manualSections: the end of the man page, written like a command's discussion.
+    ///   - configuration: where options stand besides the command line.
+    package init(manualSections: [(title: String, text: String)] = [], configuration: ConfigurationFile? = nil) {
+        self.manualSections = manualSections
+        self.configuration = configuration
+    }
+
+    /// What `--generate` takes.
+    var kinds: [String] { ["man", "bash", "zsh", "fish"] + (configuration == nil ? [] : ["config"]) }
+
+    var help: String {
+        "Print the man page (man) or a shell's completions (bash, zsh, fish)"
+            + (configuration == nil ? "." : ", or a configuration file with every option (config).")
+    }
+
+    func generated<Action>(_ kind: String?, for tool: ToolCommand<Action>) throws(Interruption) -> String {
+        switch (kind, configuration) {
+        case ("man", _): ManualPage.text(tool, self)
+        case ("bash", _): Completion.bash(tool.name)
+        case ("zsh", _): Completion.zsh(tool.name)
+        case ("fish", _): Completion.fish(tool.name)
+        case ("config", let configuration?): configuration.template(tool: tool.name, tool.declarations)
+        default: throw .usage("'--generate' expects one of " + kinds.map { "'\($0)'" }.joined(separator: ", "))
+        }
+    }
+}
+
+extension ToolCommand {
+    /// The tool with `--generate`, and with the options of its configuration file.
+    package func installed(_ installation: Installation) -> ToolCommand {
+        var tool = self
+        tool.installation = installation
+        tool.declarations = (installation.configuration?.commandLineOnly ?? []) + declarations
+        return tool
+    }
+}

@@ -1,0 +1,36 @@
+import Posix
+import Storage
+
+/// `kvd --check`: what would keep the node from starting, as far as it shows without a change. The node may run meanwhile.
+extension Startup {
+    /// Says what it finds; the process's exit code.
+    func checkOnly() -> Int32 {
+        do {
+            try checkAddresses()
+            let node = options.node
+            let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
+            print(
+                "ok: node \(node.id) of \(MemberList(node.members.map(\.id))), clients at \(options.clientAddress), peers at "
+                    + "\(options.peerAddress), \(hasData ? "its data" : "no data yet") in \(options.dataPath)")
+            return 0
+        } catch let problem as Options.Problem {
+            ProcessInformation.complain("Error: \(problem.message)\n")
+        } catch {
+            ProcessInformation.complain("Error: \(error)\n")
+        }
+        return Startup.failed
+    }
+
+    private func checkAddresses() throws {
+        let addresses = [options.clientAddress, options.peerAddress, options.webAddress].compactMap { $0 }
+        for address in addresses {
+            if address.port != 0 && addresses.count(where: { $0 == address }) > 1 {
+                throw Options.Problem(message: "\(address) is to be listened on twice: each purpose needs a port of its own")
+            }
+            do throws(PosixError) { _ = try BoundSocket.all(of: address) } catch {
+                if !error.isPortInUse { throw error }
+                print("note: \(address) is in use, as it is while this node runs")
+            }
+        }
+    }
+}
