@@ -35,7 +35,8 @@ enum Console {
     static let isTerminal = isatty(STDOUT_FILENO) == 1
     /// Whether colours are welcome: on a terminal that has them, unless NO_COLOR (no-color.org) is set.
     static let hasColours = isTerminal && getenv("NO_COLOR").map { $0.pointee == 0 } ?? true && terminal != "dumb"
-    private static let terminal = getenv("TERM").map { String(cString: $0) } ?? "dumb"
+    /// Its kind, as TERM names it.
+    static let terminal = getenv("TERM").map { String(cString: $0) } ?? "dumb"
 
     /// Writes to standard output at once.
     static func output(_ text: String) { write(Array(text.utf8), to: STDOUT_FILENO) }
@@ -75,6 +76,12 @@ enum Colour: String {
 
     /// `text` in this colour, on a terminal.
     func paint(_ text: String) -> String { Console.hasColours ? "\u{1B}[\(rawValue)m\(text)\u{1B}[0m" : text }
+}
+
+/// A server's text for one line of a terminal: control characters are shown, not obeyed.
+func printable(_ text: String) -> String {
+    text.unicodeScalars.map { $0.value < 0x20 || (0x7F...0x9F).contains($0.value) ? $0.escaped(asASCII: true) : String($0) }
+        .joined()
 }
 
 /// "1 entry", "1,234 entries".

@@ -4,7 +4,7 @@ struct TextTable {
     private let widths: [Int]
 
     init(_ header: [String], _ rows: [[String]]) {
-        let lines = [header] + rows
+        let lines = [header] + rows.map { $0.map(printable) }
         self.lines = lines
         widths = header.indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
     }

@@ -12,12 +12,13 @@ package enum Tool {
         case inspectLog
         case takeSnapshot, fetchSnapshot, listSnapshots, showSnapshot, verifySnapshot
         case diffSnapshots, drawSnapshot, scheduleSnapshots, restoreSnapshot
+        case stop, top, removeSnapshot
         case redisCommand
 
         /// Whether there is something to print as JSON.
         var hasFigures: Bool {
             switch self {
-            case .down, .kill, .pause, .resume, .start, .transferLeader, .drawSnapshot: false
+            case .down, .stop, .kill, .pause, .resume, .start, .transferLeader, .drawSnapshot: false
             default: true
             }
         }
@@ -52,6 +53,9 @@ package enum Tool {
             case .scheduleSnapshots: try SnapshotSchedule.run(values)
             case .restoreSnapshot: try SnapshotRestore.run(values)
             case .drawSnapshot: try SnapshotDiagram.run(values)
+            case .stop: try ClusterCommands.stopOne(values)
+            case .top: try TopCommand.run(values)
+            case .removeSnapshot: try SnapshotRemove.run(values)
             case .redisCommand: try RedisCommand.run(values)
             }
         }
@@ -170,7 +174,7 @@ package enum Tool {
     static let against = Option<Address>(
         "against", placeholder: "host:port", help: "A second server, loaded alike in rounds in between; the ratio is printed.")
     static let allNodes = Flag(
-        "all-nodes", help: "Spread the connections over all nodes of the local cluster, not only the leader.")
+        "all-nodes", help: "Spread the connections over all nodes of the cluster.")
     static let noFill = Flag("no-fill", help: "Don't set all keys before reading them.")
     static let seed = Option<UInt64>("seed", default: 1, help: "What keys and values are made from.")
 
@@ -214,6 +218,9 @@ package enum Tool {
                         action: .status),
                     ToolCommand(
                         "down", on: .machine, abstract: "Stops all nodes in order. The data stays.", action: .down),
+                    ToolCommand(
+                        "stop", on: .machine, abstract: "Stops one node in order; a leader hands over first.", declares: [node],
+                        action: .stop),
                     ToolCommand(
                         "kill", on: .machine, abstract: "Ends a node with SIGKILL, as a crash would.", declares: [node],
                         action: .kill),
@@ -260,6 +267,7 @@ package enum Tool {
             ToolCommand(
                 "status", on: .server, abstract: "Shows role, term, leader, commit, applied, lag and log size of every node.",
                 action: .status),
+            TopCommand.command,
             ToolCommand(
                 "bench", on: .server, abstract: "Loads a server, or two in turn, and prints throughput and latencies.",
                 discussion: """
@@ -319,6 +327,11 @@ package enum Tool {
                     ToolCommand(
                         "list", on: .server, abstract: "Lists the snapshots whose parts the nodes still have.",
                         action: .listSnapshots),
+                    ToolCommand(
+                        "remove", on: .server, abstract: "Removes the nodes' files of a snapshot.",
+                        discussion:
+                            "Directories that it was fetched into stay. The exit code is 1 when a node may still have its part.",
+                        declares: [snapshotID], action: .removeSnapshot),
                     ToolCommand(
                         "schedule", on: .server,
                         abstract: "Takes a snapshot at every interval until it is stopped, and removes old ones.",

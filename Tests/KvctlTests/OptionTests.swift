@@ -49,6 +49,9 @@ import kvctl
         "member add": Command("member add h:1", server: true, json: true),
         "member remove": Command("member remove 2", server: true, json: true),
         "member replace": Command("member replace 2 h:1", server: true, json: true),
+        "cluster stop": Command("cluster stop 2", server: false, json: false),
+        "snapshot remove": Command("snapshot remove 7", server: true, json: true),
+        "top": Command("top --count 1", server: true, json: true),
         "log inspect": Command("log inspect DIR", server: false, json: true),
     ]
 

@@ -67,6 +67,11 @@ extension Node {
                 connection, "ERR the address of a member is where other nodes reach it, as host:port, and has at most 255 letters"
             )
         }
+        if let member = member(takingClientsAt: address.text) {
+            return replyError(
+                connection,
+                "ERR node \(member) takes clients at this address; give the new node's peer address (its --peer-listen)")
+        }
         if change(.add(address: address.text), connection) {
             connection.writer.integer(Int64(group.raft.configuration.newestID.rawValue))
         }
@@ -78,6 +83,19 @@ extension Node {
             return replyError(connection, "ERR no such node in this cluster")
         }
         if change(.remove(NodeID(UInt32(number))), connection) { connection.writer.ok() }
+    }
+
+    /// As far as the texts show it: names are not looked up here.
+    private func member(takingClientsAt text: String) -> NodeID? {
+        guard let wanted = ClientAddress(text: text) else { return nil }
+        let own = ClientAddress(host: options.server.clientAddress, port: options.server.clientPort)
+        return group.raft.configuration.members.first { member in
+            guard var client = member == id ? own : peerPosition(member).flatMap({ peers[$0].clientAddress }) else {
+                return false
+            }
+            if ClientAddress.isAny(client.host) { client.host = ClientAddress.host(of: address(of: member)) }
+            return client == wanted
+        }
     }
 
     private func isPeerAddress(_ text: ByteView) -> Bool {

@@ -47,19 +47,14 @@ struct BenchCommand {
         if let against { targets.append(Target(name: "B", addresses: [against])) }
     }
 
-    /// `--server`, or the local cluster's leader, or all its nodes.
+    /// `--server`, or the local cluster's leader, or all nodes of either.
     private static func addresses(_ values: Values) throws(Failure) -> [Address] {
-        if let server = values[ifGiven: Tool.server] {
-            if values[Tool.allNodes] {
-                throw .usage("--server and --all-nodes exclude each other: a server is loaded, or a cluster")
-            }
-            return [try server.chosen()]
-        }
-        let directory = ClusterDirectory(values[Tool.data])
-        let cluster = try directory.file()
-        let status = ClusterStatus.gather(directory, cluster)
+        if let server = values[ifGiven: Tool.server], !values[Tool.allNodes] { return [try server.chosen()] }
+        let status = try ClusterStatus.chosen(values)
         let running = status.nodes.filter { $0.state == .running }.map { $0.client }
-        if running.isEmpty { throw Failure("no node of the cluster in '\(directory.path)' answers; see 'kvctl cluster status'") }
+        if running.isEmpty {
+            throw Failure("no node of the cluster in '\(ClusterFile.place(values))' answers; see 'kvctl cluster status'")
+        }
         if values[Tool.allNodes] { return running }
         guard let leader = status.leader else { throw Failure("no node says that it leads; see 'kvctl status'") }
         return [leader.client]

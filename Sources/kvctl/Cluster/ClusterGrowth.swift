@@ -46,7 +46,7 @@ enum ClusterGrowth {
         _ = try directory.file()
         let lock = try directory.lock()
         defer { close(lock) }
-        var cluster = try directory.file()
+        let cluster = try directory.file()
         let id = values[Tool.node]
         guard let node = cluster.nodes.first(where: { $0.id == id }) else {
             throw .usage("there is no node \(id): this cluster has \(cluster.nodeNames)")
@@ -55,18 +55,25 @@ enum ClusterGrowth {
         var service = MemberService(of: cluster)
         // An earlier attempt may have come so far.
         if try service.members().contains(where: { $0.id == id }) { try service.remove(id) }
-        // It ends by itself when it hears of that; who does not hear is told.
-        let deadline = monotonicNow() + .milliseconds(3000)
-        while directory.process(of: node) != nil, monotonicNow() < deadline { poll(nil, 0, 20) }
-        if directory.process(of: node) != nil { _ = ClusterCommands.stop(directory, [node]) }
-        cluster.nodes.removeAll { $0.id == id }
-        try directory.write(cluster)
+        try forget(node, in: directory)
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)"), ("directory", JSON.string(directory.directory(of: node)))]) + "\n")
         } else {
             Console.output("node \(id) is removed; nobody needs '\(directory.directory(of: node))' any more\n")
         }
         return 0
+    }
+
+    /// Takes a node that is no member any more out of the cluster's file. The caller holds the directory's lock.
+    static func forget(_ node: ClusterFile.Node, in directory: ClusterDirectory) throws(Failure) {
+        // It ends by itself when it hears of that; who does not hear is told.
+        let deadline = monotonicNow() + .milliseconds(3000)
+        while directory.process(of: node) != nil, monotonicNow() < deadline { poll(nil, 0, 20) }
+        if directory.process(of: node) != nil { _ = ClusterCommands.stop(directory, [node]) }
+        var cluster = try directory.file()
+        cluster.nodes.removeAll { $0.id == node.id }
+        // A file without nodes can't be read. The last one stays in it when the whole cluster has moved elsewhere.
+        if !cluster.nodes.isEmpty { try directory.write(cluster) }
     }
 
     /// The next ports that no node has and nobody listens on.

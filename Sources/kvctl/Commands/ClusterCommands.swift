@@ -29,6 +29,14 @@ enum ClusterCommands {
         return stop(directory, running) ? 0 : 1
     }
 
+    /// `stop N`: the same for one node.
+    static func stopOne(_ values: Values) throws(Failure) -> Int32 {
+        let directory = ClusterDirectory(values[Tool.data])
+        let node = try node(values, try directory.file())
+        if directory.process(of: node) == nil { Console.output("node \(node.id) is not running\n") }
+        return stop(directory, [node]) ? 0 : 1
+    }
+
     /// Sends SIGTERM to nodes and waits for them; says what became of each. True when all ended by themselves.
     static func stop(_ directory: ClusterDirectory, _ nodes: [ClusterFile.Node]) -> Bool {
         var left: [(node: ClusterFile.Node, process: NodeProcess)] = []

@@ -68,10 +68,15 @@ enum RedisCommand {
         return "--server \(words[words.count - 1])"
     }
 
-    /// Whether Redis has a command of this name; if not, the command of kvctl that may have been meant.
+    /// Whether Redis has a command of this name; if not, the command that may have been meant.
     private static func look(up word: String) -> (isKnown: Bool, hint: String) {
         let isKnown = Array(word.utf8).withView { CommandTable.standard.find($0) != nil }
-        return (isKnown, isKnown ? "" : suggestion(for: word, among: Tool.command.actions.compactMap(\.first)))
+        if isKnown { return (true, "") }
+        let actions = Tool.command.actions
+        let below = actions.filter { $0.count > 1 && $0.last == word }.map { "'\($0.joined(separator: " "))'" }
+        if !below.isEmpty { return (false, ". Did you mean \(below.joined(separator: " or "))?") }
+        let names = actions.compactMap(\.first) + CommandTable.standard.commands.map(\.fullName)
+        return (false, suggestion(for: word.lowercased(), among: names))
     }
 
     /// Waits for the reply as long as it takes. When the cluster can't answer, that is said once.

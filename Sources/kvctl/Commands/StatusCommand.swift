@@ -6,13 +6,7 @@ import Glibc
 enum StatusCommand {
     /// Prints the table, or JSON; fails when no node is running.
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let status: ClusterStatus
-        if values[ifGiven: Tool.server] != nil {
-            status = ClusterStatus(asking: try ClusterFile.chosen(values))
-        } else {
-            let directory = ClusterDirectory(values[Tool.data])
-            status = ClusterStatus.gather(directory, try directory.file())
-        }
+        let status = try ClusterStatus.chosen(values)
         Console.output(values[Tool.json] ? StatusText.json(status) : StatusText.table(status))
         return status.nodes.contains { $0.state == .running } ? 0 : 1
     }

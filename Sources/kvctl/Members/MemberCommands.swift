@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Base
+import Glibc
 
 /// `kvctl member …`: who is in a cluster, wherever its nodes are.
 enum MemberCommands {
@@ -28,7 +29,7 @@ enum MemberCommands {
     static func remove(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
         let id = values[Tool.node]
-        try service.remove(id)
+        try remove(id, values, &service)
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)")]) + "\n")
         } else {
@@ -51,13 +52,25 @@ enum MemberCommands {
                 "node \(id) has no vote yet, and node \(old) stays. When 'kvctl member list' says that node \(id) is voting, 'kvctl member remove \(old)' does the rest"
             )
         }
-        try service.remove(old)
+        try remove(old, values, &service)
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)"), ("replaced", "\(old)"), ("start", JSON.string(start))]) + "\n")
         } else {
             Console.output("node \(id) has taken the place of node \(old)\n")
         }
         return 0
+    }
+
+    /// Removes a member, also from the cluster in `--data` where that is the same cluster.
+    private static func remove(_ id: Int, _ values: Values, _ service: inout MemberService) throws(Failure) {
+        let directory = ClusterDirectory(values[Tool.data])
+        guard let local = try? directory.file(), let node = local.nodes.first(where: { $0.id == id }),
+            try service.clusterID() == local.clusterID
+        else { return try service.remove(id) }
+        let lock = try directory.lock()
+        defer { close(lock) }
+        try service.remove(id)
+        try ClusterGrowth.forget(node, in: directory)
     }
 
     /// Says how the node is started, and waits as long as the operator wants. Whether it votes then.

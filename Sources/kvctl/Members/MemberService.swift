@@ -7,18 +7,25 @@ import RESP
 struct MemberService {
     /// Where nodes take clients: one that answers is enough to find the leader.
     private var addresses: [Address]
+    /// The id of the local cluster, where that is meant: another one may have its ports now.
+    private var localID: String?
     /// How long a leader is looked for.
     private static let patience = Nanoseconds.milliseconds(15_000)
 
     init(_ values: Values) throws(Failure) {
         if let server = values[ifGiven: Tool.server] {
-            addresses = server.addresses
+            self.init(addresses: server.addresses, localID: nil)
         } else {
-            addresses = try ClusterDirectory(values[Tool.data]).file().nodes.map(\.client)
+            self.init(of: try ClusterDirectory(values[Tool.data]).file())
         }
     }
 
-    init(of cluster: ClusterFile) { addresses = cluster.nodes.map(\.client) }
+    init(of cluster: ClusterFile) { self.init(addresses: cluster.nodes.map(\.client), localID: cluster.clusterID) }
+
+    private init(addresses: [Address], localID: String?) {
+        self.addresses = addresses
+        self.localID = localID
+    }
 
     // MARK: asking
 
@@ -78,6 +85,7 @@ struct MemberService {
     private func ask(_ address: Address) throws(Failure) -> Leader {
         let deadline = monotonicNow() + .milliseconds(2000)
         let connection = try Connection(to: address, timeout: .milliseconds(1000))
+        if let localID { try Servers.requireNode(of: localID, connection, deadline: deadline) }
         let reply = try connection.ask(["KV.MEMBER", "LIST"], deadline: deadline)
         guard !reply.isError, let elements = reply.elements else { throw Failure("\(address): \(reply.text ?? "error")") }
         var members: [ClusterMember] = []
@@ -91,6 +99,7 @@ struct MemberService {
     /// has come that far.
     mutating func add(_ address: String) throws(Failure) -> Int {
         let deadline = monotonicNow() + MemberService.patience
+        if let wanted = Address(argument: address) { try requireUnused(wanted) }
         var hasAsked = false
         while true {
             if let member = try members().first(where: { $0.peer == address }) {
@@ -102,6 +111,21 @@ struct MemberService {
             }
             if monotonicNow() >= deadline { throw MemberService.late }
             poll(nil, 0, 20)
+        }
+    }
+
+    /// The leader compares texts alone; here names are looked up.
+    private mutating func requireUnused(_ wanted: Address) throws(Failure) {
+        func places(_ address: Address) -> Set<String> { Set(((try? address.resolved()) ?? []).map(\.text)) }
+        func isWanted(_ address: Address?) -> Bool {
+            address.map { $0.port == wanted.port && !places($0).isDisjoint(with: places(wanted)) } ?? false
+        }
+        for member in try members() where member.peer != "\(wanted)" {
+            if isWanted(member.client) {
+                throw Failure(
+                    "node \(member.id) takes clients at \(wanted); give the new node's peer address (its --peer-listen)")
+            }
+            if isWanted(Address(argument: member.peer)) { throw Failure("node \(member.id) is reached at \(wanted) already") }
         }
     }
 

@@ -18,14 +18,14 @@ package enum StatusText {
                 default: cell
                 }
             }
-            if !node.reason.isEmpty { text += Colour.faint.paint("      \(node.reason)") + "\n" }
-            if let warning = node.text("warning") { text += Colour.red.paint("      \(warning)") + "\n" }
+            if !node.reason.isEmpty { text += Colour.faint.paint("      \(printable(node.reason))") + "\n" }
+            if let warning = node.text("warning") { text += Colour.red.paint("      \(printable(warning))") + "\n" }
         }
         return text
     }
 
     private static func row(_ node: NodeStatus, lag: Int64?) -> [String] {
-        var cells = ["\(node.id)", node.client.description]
+        var cells = ["\(node.id)", node.clientText ?? "-"]
         cells.append(node.process.map { "\($0)" } ?? "-")
         cells.append(node.state.rawValue)
         cells.append(node.text("role") ?? "-")
@@ -56,7 +56,7 @@ package enum StatusText {
     package static func json(_ status: ClusterStatus) -> String {
         let nodes = status.nodes.map { node in
             var fields: [(String, String)] = [
-                ("id", "\(node.id)"), ("client", JSON.string("\(node.client)")),
+                ("id", "\(node.id)"), ("client", node.clientText.map(JSON.string) ?? "null"),
                 ("peer", node.peer.map { JSON.string("\($0)") } ?? "null"), ("pid", node.process.map { "\($0)" } ?? "null"),
                 ("state", JSON.string(node.state.rawValue)),
             ]
@@ -88,6 +88,9 @@ package enum JSON {
     package static func object(_ fields: [(String, String)]) -> String {
         "{" + fields.map { string($0.0) + ":" + $0.1 }.joined(separator: ",") + "}"
     }
+
+    /// An array of values that are JSON already.
+    package static func list(_ values: [String]) -> String { "[" + values.joined(separator: ",") + "]" }
 
     /// A string with its quotes.
     package static func string(_ text: String) -> String {
