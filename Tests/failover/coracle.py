@@ -9,9 +9,10 @@ CLIENTS, PEERS = 7001, 7101
 class Coracle(Servers):
     name = "Coracle"
 
-    def __init__(self, hosts, work, binaries, installed=None):
+    def __init__(self, hosts, work, binaries, installed=None, options=lambda node: []):
         super().__init__(hosts, work, range(1, 4))
         self.binaries, self.cluster = binaries, secrets.token_hex(16)
+        self.options = options
         # Where a node has another release than the tool.
         self.installed = dict.fromkeys(self.nodes, installed or binaries)
         for node in self.nodes:
@@ -25,7 +26,7 @@ class Coracle(Servers):
         self.spawn(node, node, [
             os.path.join(self.installed[node], "kvd"), "--id", str(node), "--cluster-id", self.cluster, "--data", os.path.join(self.work, f"node-{node}"),
             "--listen", "%s:%d" % self.address(node), "--peer-listen", "%s:%d" % self.hosts.address(node, PEERS), "--peers", peers,
-            "--segment-bytes", str(4 << 20)])
+            "--segment-bytes", str(4 << 20)] + self.options(node))
 
     def leader(self, other_than=None):
         """The node that leads; with `other_than` the one that has taken over from it."""

@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: The disk of the node at {{ $labels.instance }} is full within a day
       - alert: CoracleBehind
-        expr: scalar(max(coracle_raft_commit_index)) - coracle_raft_applied_index > 100000
+        expr: max(coracle_raft_commit_index) by (job) - on (job) group_right coracle_raft_applied_index > 100000
         for: 5m
         labels: { severity: warning }
         annotations:

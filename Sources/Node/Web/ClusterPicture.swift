@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import DistributedSnapshot
 import Storage
 
 /// What the page shows (`WebPage`), as JSON: all members as this node knows them, and the snapshots that it knows of.
@@ -61,11 +62,37 @@ struct ClusterPicture {
     }
 
     private func snapshot(_ item: SnapshotArchive.Item) -> String {
-        ClusterPicture.object([
-            ("id", .text("\(item.id)")), ("at", .number(Int64(clamping: item.id.milliseconds))),
-            ("state", .text(item.outcome.map { "\($0)" } ?? (item.isOfEarlierRun ? "stored" : "open"))),
-            ("bytes", .number(Int64(item.partBytes ?? 0))),
-        ])
+        ClusterPicture.object(
+            [
+                ("id", .text("\(item.id)")), ("at", .number(Int64(clamping: item.id.milliseconds))),
+                ("state", .text(item.outcome.map { "\($0)" } ?? (item.isOfEarlierRun ? "stored" : "open"))),
+                ("bytes", .number(Int64(item.partBytes ?? 0))), ("initiator", .number(Int64(item.id.initiator.rawValue))),
+            ] + cut(of: item))
+    }
+
+    /// For a snapshot's picture: its nodes, and the channels with frames in flight. The initiator knows all of them, another node those
+    /// that lead to it, until it is restarted.
+    private func cut(of item: SnapshotArchive.Item) -> [(String, Value)] {
+        var nodes: [(id: NodeID, problem: String)] = []
+        var channels: [(from: NodeID, to: NodeID, frames: UInt64)] = []
+        if let manifest = item.manifest {
+            nodes = manifest.parts.map { ($0.run.node, "") } + manifest.missing.map { ($0.node, "\($0.reason)") }
+            channels = manifest.channels.map { ($0.from.node, $0.to, $0.inFlight) }
+        } else if let summary = item.summary {
+            nodes = [(node.id, "")]
+            nodes += summary.sources.map { ($0.from, $0.end == .marker || $0.end == .opening ? "" : "no marker came") }
+            channels = summary.incoming.map { ($0.from.node, node.id, $0.inFlight) }
+        }
+        let lanes = nodes.sorted { $0.id < $1.id }.map {
+            ClusterPicture.object([("id", .number(Int64($0.id.rawValue))), ("problem", .text($0.problem))])
+        }
+        let flights = channels.filter { $0.frames > 0 }.map {
+            ClusterPicture.object([
+                ("from", .number(Int64($0.from.rawValue))), ("to", .number(Int64($0.to.rawValue))),
+                ("frames", .number(Int64(clamping: $0.frames))),
+            ])
+        }
+        return [("nodes", .list(lanes)), ("inFlight", .list(flights))]
     }
 
     private static func object(_ fields: [(String, Value)]) -> String {

@@ -23,7 +23,7 @@ enum WebPage {
         <title>Coracle</title>
         <style nonce="NONCE">
         :root {
-          --ground: #f4f6f7; --card: #fff; --text: #1a2126; --quiet: #5a6670; --line: #dde3e7; --good: #0b7a75; --bad: #b3261e;
+          --ground: #f4f6f7; --card: #fff; --text: #1a2126; --quiet: #5a6670; --line: #dde3e7; --good: #09706b; --bad: #b3261e;
           --mark: #e3f1f0; --1: #0b7a75; --2: #b4530a; --3: #5b4bb3; --4: #99305f; --5: #3a6b12; --6: #1d62a8; --7: #7a5c00;
         }
         @media (prefers-color-scheme: dark) {
@@ -52,10 +52,8 @@ enum WebPage {
         svg { display: block; width: 100%; height: 96px; margin-top: 8px; border-bottom: 1px solid var(--line) }
         polyline { fill: none; stroke-width: 2; vector-effect: non-scaling-stroke; stroke-linejoin: round }
         .scale { display: flex; justify-content: space-between }
-        table { width: 100%; border-collapse: collapse; margin-top: 8px } td, th { padding: 5px 12px 5px 0; text-align: left }
-        th { color: var(--quiet); font-weight: 400; font-size: 14px } tr + tr td { border-top: 1px solid var(--line) }
-        td:last-child, th:last-child { text-align: right; padding-right: 0 }
-        .scroll { overflow-x: auto }
+        #snapshots { margin-top: 8px; gap: 20px 32px; grid-template-columns: repeat(auto-fill, minmax(min(100%, 280px), 1fr)) }
+        figure svg { height: auto; max-width: 360px; border: 0; margin: 4px 0 } text { fill: var(--quiet); font-size: 13px }
         .notice { border-color: var(--bad); color: var(--bad) } .old { opacity: .5 }
         a { color: inherit } footer { display: flex; flex-wrap: wrap; gap: 4px 16px }
         </style>
@@ -68,7 +66,7 @@ enum WebPage {
               <section class="card"><h3>Time that 99 % of the commands take at most</h3><div id="slow"></div></section>
             </div>
             <div id="nodes" class="grid"></div>
-            <section class="card"><h3>Snapshots of the whole cluster</h3><div id="snapshots" class="scroll"></div></section>
+            <section class="card"><h3>Snapshots of the whole cluster</h3><div id="snapshots" class="grid"></div></section>
           </div>
           <footer class="quiet"><span id="release"></span><a href="/metrics">metrics</a><a href="/ready">ready?</a></footer>
         </main>
@@ -79,6 +77,12 @@ enum WebPage {
         const make = (tag, style, ...inside) => {
           const element = document.createElement(tag);
           if (style) element.className = style;
+          element.append(...inside);
+          return element;
+        };
+        const shape = (tag, attributes, ...inside) => {
+          const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+          for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
           element.append(...inside);
           return element;
         };
@@ -105,22 +109,15 @@ enum WebPage {
 
         function chart(where, field, show) {
           const highest = Math.max(1, ...past.flatMap((one) => one.nodes.map((node) => node[field] || 0)));
-          const space = "http://www.w3.org/2000/svg";
-          const picture = document.createElementNS(space, "svg");
-          picture.setAttribute("viewBox", `0 0 ${kept - 1} 100`);
-          picture.setAttribute("preserveAspectRatio", "none");
-          picture.setAttribute("role", "img");
-          picture.setAttribute("aria-label", `at most ${show(highest)} in two minutes`);
+          const picture = shape("svg", {
+            viewBox: `0 0 ${kept - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `at most ${show(highest)} in two minutes` });
           for (const node of past[past.length - 1].nodes) {
             const points = past.flatMap((one, index) => {
               const then = one.nodes.find((other) => other.id === node.id);
               return then && then[field] !== undefined
                 ? [`${kept - past.length + index},${98 - (then[field] / highest) * 94}`] : [];
             });
-            const line = document.createElementNS(space, "polyline");
-            line.setAttribute("points", points.join(" "));
-            line.style.stroke = colour(node.id);
-            picture.append(line);
+            picture.append(shape("polyline", { points: points.join(" "), stroke: colour(node.id) }));
           }
           const scale = make("p", "quiet scale", make("span", "", "2 min ago"), make("span", "", `top: ${show(highest)}`));
           place(where).replaceChildren(picture, scale);
@@ -152,11 +149,50 @@ enum WebPage {
           return make("article", "card", head, make("p", "quiet address", [node.address, node.release].filter(Boolean).join(" · ")), facts);
         }
 
-        function snapshots(list) {
-          if (!list.length) return make("p", "quiet", "None is known to this node: kvctl snapshot take makes one.");
-          const row = (cell, ...texts) => make("tr", "", ...texts.map((text) => make(cell, "", text)));
-          return make("table", "", row("th", "Recorded", "Outcome", "Part of this node"),
-            ...list.map((one) => row("td", moment.format(one.at), one.state, one.bytes ? bytes(one.bytes) : "–")));
+        // A line for each node, a dot where it recorded, and an arrow across the cut for each channel with frames in flight.
+        function cut(one) {
+          const height = one.nodes.length * 32;
+          const level = (id) => one.nodes.findIndex((node) => node.id === id) * 32 + 16;
+          const picture = shape("svg", { viewBox: `0 0 300 ${height}`, role: "img", "aria-label": "the cut through the nodes" },
+            shape("path", { d: `M180 0V${height}`, stroke: "var(--quiet)", "stroke-dasharray": "4 3" }));
+          for (const node of one.nodes) {
+            const y = level(node.id);
+            picture.append(shape("text", { y: y + 4 }, `Node ${node.id}`),
+              shape("path", { d: `M60 ${y}H300`, stroke: "var(--line)", "stroke-width": 2 }),
+              node.problem ? shape("path", { d: `M174 ${y - 6}l12 12m0 -12l-12 12`, stroke: "var(--bad)", "stroke-width": 2 })
+                : shape("circle", { cx: 180, cy: y, r: 5, fill: colour(node.id) }));
+          }
+          for (const { from, to } of one.inFlight) {
+            const rise = level(to) - level(from);
+            picture.append(shape("path", {
+              class: "flight", d: `M0 0H${Math.hypot(140, rise)}m-8 -4l8 4l-8 4`, fill: "none", stroke: colour(from), "stroke-width": 1.5,
+              transform: `translate(135 ${level(from)}) rotate(${Math.atan2(rise, 140) * 180 / Math.PI})` }));
+          }
+          return picture;
+        }
+
+        function snapshot(one, all) {
+          const figure = make("figure", "", make("figcaption", "", `${moment.format(one.at)}, ${one.state}`));
+          const say = (text, style) => figure.append(make("p", style || "quiet", text));
+          say(one.id + (one.bytes ? `, ${bytes(one.bytes)} here` : ""));
+          const isOwn = one.initiator === all.node;
+          if (one.nodes.length) {
+            figure.append(cut(one));
+            const flights = one.inFlight.map(({ from, to, frames }) => `${count(frames)} from node ${from} to ${to}`);
+            say(`Frames in flight${isOwn ? "" : " to this node"}: ${flights.join(", ") || "none"}.`);
+          }
+          for (const node of one.nodes) if (node.problem) say(`Node ${node.id}: ${node.problem}.`, "quiet bad");
+          if (!isOwn) say(`Node ${one.initiator} began it and shows all channels.`);
+          return figure;
+        }
+
+        // Drawn only when they change, so that an id can be selected and copied.
+        let drawn;
+        function snapshots(all) {
+          if (drawn === JSON.stringify(all.snapshots)) return;
+          drawn = JSON.stringify(all.snapshots);
+          place("snapshots").replaceChildren(...all.snapshots.length ? all.snapshots.map((one) => snapshot(one, all))
+            : [make("p", "quiet", "None is known to this node: kvctl snapshot take makes one.")]);
         }
 
         function show(all) {
@@ -172,7 +208,7 @@ enum WebPage {
           chart("commands", "commands", count);
           chart("slow", "slow", time);
           place("nodes").replaceChildren(...all.nodes.map((node) => card(node, all)));
-          place("snapshots").replaceChildren(snapshots(all.snapshots));
+          snapshots(all);
           place("release").textContent = `Told by node ${all.node}, release ${all.release}, term ${count(all.term)}`;
         }
 
