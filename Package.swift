@@ -40,7 +40,8 @@ let package = Package(
     ],
     traits: [
         .trait(
-            name: "Simulation", description: "For kvsim: counts rare situations, and has bugs in the code that can be planted.")
+            name: "Simulation", description: "For kvsim: counts rare situations, and has bugs in the code that can be planted."),
+        .trait(name: "TLS", description: "Encrypts connections of kvd and kvctl; needs OpenSSL 3."),
     ],
     targets: [
         // Instructions that Swift has no name for.
@@ -62,7 +63,9 @@ let package = Package(
 
         // The only I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
-        library("Posix", ["Base", "CLinux", "HTTP", "Node", "Storage"]),
+        .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
+        library(
+            "Posix", ["Base", "CLinux", "HTTP", "Node", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
         program("kvd", ["ArgumentParsing", "Base", "Node", "Posix", "Storage"]),
         // kvctl starts kvd from the directory that it lies in: the dependency makes `swift run kvctl` build both.
         program(

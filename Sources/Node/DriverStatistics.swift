@@ -19,6 +19,12 @@ package final class DriverStatistics {
     package var accepts: UInt64 = 0
     package var refusedConnections: UInt64 = 0
     package var acceptErrors: UInt64 = 0
+    /// Connections that began with TLS; those of clients that did without where it is optional; handshakes that failed.
+    package var tlsConnections: UInt64 = 0
+    package var connectionsWithoutTLS: UInt64 = 0
+    package var handshakeFailures: UInt64 = 0
+    /// When the first of the node's certificates expires.
+    package var certificateExpiry: WallTime?
     /// Peers dialled, and dials that failed.
     package var dials: UInt64 = 0
     package var dialFailures: UInt64 = 0

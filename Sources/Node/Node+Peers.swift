@@ -219,7 +219,8 @@ extension Node {
         peers[index].unlinkedSince = nil
         peers[index].retryDelay = options.dialRetryMin
         peers[index].lastFailure = ""
-        log(.info, "linked with node \(hello.sender), run \(hello.incarnation), at \(link.address)")
+        let proof = link.proven.map { ", proven by \($0.by.rawValue)" } ?? ""
+        log(.info, "linked with node \(hello.sender), run \(hello.incarnation), at \(link.address)\(proof)")
         tellClientAddress(on: link)
         channelOpened(to: hello.sender, incarnation: hello.incarnation, on: link)
         group.raft.peerReset(hello.sender, isConnected: true, now: now, random: random.next())
@@ -279,6 +280,10 @@ extension Node {
                 guard let frame = try PeerFrame.decode(input.dropFirst(offset), payloadLimit: limit, consumed: &consumed)
                 else { break }
                 if !link.isOpen, frame.type == .hello, let hello = PeerHello(payload: frame.payload) {
+                    if let proven = link.proven, proven.node != hello.sender {
+                        refuse(link, "it says hello as node \(hello.sender), and has proven to be node \(proven.node)")
+                        break
+                    }
                     admitNewcomer(hello)
                     if notesRun(before: hello, on: link) { return offset }
                 }
@@ -286,6 +291,10 @@ extension Node {
                 statistics.peerFramesIn += 1
                 take(frame, on: link)
             } catch {
+                if !link.isOpen && PeerAdmission.beginsTLS(input) == true {
+                    refuse(link, PeerAdmission.lacksTLS)
+                    break
+                }
                 log(.warning, "closed the link with \(link.address): \(error)")
                 closeLink(link)
             }
@@ -299,6 +308,8 @@ extension Node {
             case .hello:
                 if let hello = PeerHello(payload: frame.payload) { return greeted(hello, on: link) }
                 log(.warning, "closed the peer connection with \(link.address): its hello is malformed")
+            case .challenge:
+                return refuse(link, PeerAdmission.lacksSecret)
             case .refusal:
                 refused(frame.payload.text, on: link)
             case .removal:

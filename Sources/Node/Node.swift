@@ -260,6 +260,7 @@ package final class Node {
         case .peerDialled(let link, let peer): peerDialled(link, to: peer)
         case .peerDialFailed(let peer, let reason): peerDialFailed(to: peer, reason: reason)
         case .peerAccepted(let link, let address): peerAccepted(link, address: address)
+        case .peerProven(let link, let node, let proof): links[link.rawValue]?.proven = (node, proof)
         case .peerBytes(let link, let bytes): peerBytes(link, bytes)
         case .peerClosed(let link): peerClosed(link)
         case .diskCompleted(let number): diskCompleted(number)

@@ -38,6 +38,8 @@ package enum NodeEvent {
     case peerDialFailed(to: NodeID, reason: String)
     /// Somebody from `address` connected to this node's peer port.
     case peerAccepted(PeerLinkID, address: String)
+    /// The other end of a link has proven which node it is (`PeerAdmission`). Told before its first bytes.
+    case peerProven(PeerLinkID, node: NodeID, by: PeerProof)
     /// Bytes on a peer connection, in order.
     case peerBytes(PeerLinkID, ByteView)
     /// The peer connection ended.

@@ -26,13 +26,16 @@ package enum PeerFrameType: UInt8, Sendable {
     case stateFileRequest = 16
     /// A piece of a state file (`StateFilePiece`).
     case stateFilePiece = 17
+    /// Before the hellos, where membership has to be proven (`PeerAdmission`).
+    case challenge = 32
+    case proof = 33
 
     /// Whether the frame is one of those whose sending and receipt a distributed snapshot cuts between. (A piece of a state file carries
     /// what its sender had applied: whoever installs it depends on that.)
     var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal: false
+        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .challenge, .proof: false
         }
     }
 }

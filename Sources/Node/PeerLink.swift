@@ -15,6 +15,8 @@ final class PeerLink {
     let output = ByteBuffer(capacity: 1 << 16)
     /// The other side, known for a dialled link at once and for an accepted one after its hello.
     var peer: NodeID?
+    /// Who the other side has proven to be, where that is demanded: its hello has to say the same.
+    var proven: (node: NodeID, by: PeerProof)?
     /// Whether the other side's hello was accepted: nothing else is believed before.
     var isOpen = false
     var isListedForOutput = false

@@ -12,4 +12,4 @@
 // bounded mailboxes and an eventfd.
 //
 // Start with `Server` (what a turn is), then `NetworkBackend` and `EpollBackend` (sockets), then `DiskQueue` (the order of
-// disk work) and `DataDirectory` (what lies where).
+// disk work) and `DataDirectory` (what lies where). Security/ has TLS and the proof of membership, from `SecureBackend` on.

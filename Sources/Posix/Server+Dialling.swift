@@ -170,6 +170,7 @@ extension Server {
             let share = min(options.connectTime, Nanoseconds((deadline - now.instant).rawValue / UInt64(attempts.rest.count + 1)))
             do throws(PosixError) {
                 let socket = try backend.dial(address, deadline: now.instant + share)
+                secure?.expect(node, at: socket)
                 dialler.connecting(node, attempts, deadline: deadline)
                 setOwner(of: socket, .dial(node))
                 return nil

@@ -13,11 +13,12 @@ extension Server {
     }
 
     package func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
+        let unreported = secure?.handshakeCount(on: purpose) ?? 0
         if purpose == Purpose.clients {
-            return outOfDescriptors || clients.count >= clientsMax ? "-ERR max number of clients reached\r\n" : nil
+            return outOfDescriptors || clients.count + unreported >= clientsMax ? "-ERR max number of clients reached\r\n" : nil
         }
         if purpose == Purpose.web {
-            return outOfDescriptors || web.count >= options.webMax
+            return outOfDescriptors || web.count + unreported >= options.webMax
                 ? "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" : nil
         }
         return outOfDescriptors || peers.count >= options.peersMax ? "" : nil
@@ -54,7 +55,12 @@ extension Server {
         } else {
             let link = newLink(socket)
             deliver(.peerAccepted(link, address: address.text))
+            tellProof(of: link, socket)
         }
+    }
+
+    private func tellProof(of link: PeerLinkID, _ socket: SocketID) {
+        if let proven = secure?.proven(at: socket) { deliver(.peerProven(link, node: proven.node, by: proven.by)) }
     }
 
     private func newLink(_ socket: SocketID) -> PeerLinkID {
@@ -100,6 +106,7 @@ extension Server {
         dialler.connected(node, now.instant)
         let link = newLink(socket)
         deliver(.peerDialled(link, to: node))
+        tellProof(of: link, socket)
     }
 
     package func ended(_ socket: SocketID, reason: String?) {

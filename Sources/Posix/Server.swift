@@ -18,6 +18,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Clients at most, as the operator has it now.
     var clientsMax: Int
     let backend: Backend
+    /// The same, where it is a `SecureBackend`.
+    let secure: (any SecureNetwork)?
     let handler: Handler
     let disk: DiskQueue
     let signals: SignalInbox?
@@ -71,6 +73,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         self.options = options
         clientsMax = options.clientsMax
         self.backend = backend
+        secure = backend as? any SecureNetwork
         self.handler = handler
         self.disk = disk
         self.signals = signals
@@ -212,11 +215,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
     }
 
-    /// SIGHUP ends nothing: a node outlives the terminal that it was started from, and log files are moved while it runs.
+    /// SIGHUP ends nothing: a node outlives the terminal that it was started from, and log files and certificates are changed while it runs.
     private func hungUp() {
+        defer { secure?.reload() }
         do throws(PosixError) {
             if let path = try logger.reopen() { return logger.log(.notice, "SIGHUP: the log goes on in \(path)") }
-            logger.log(.notice, "SIGHUP: nothing to do, the log goes to no file")
+            if secure?.isActive != true { logger.log(.notice, "SIGHUP: nothing to do, the log goes to no file") }
         } catch { logger.log(.warning, "SIGHUP: the log goes on where it was: \(error)") }
     }
 
@@ -311,4 +315,6 @@ enum Purpose {
     static let disk = SocketPurpose(4)
     static let resolver = SocketPurpose(5)
     static let web = SocketPurpose(6)
+    /// Known to `SecureBackend` alone, which reports them as `clients`.
+    static let plainClients = SocketPurpose(7)
 }

@@ -8,7 +8,8 @@ import ArgumentParsing
 /// | a machine | refused | heard |
 /// | files | refused | passed over |
 ///
-/// `--json` is refused where there are no figures. How replies look is the business of single Redis commands alone.
+/// `--json` is refused where there are no figures. The options of `Access` are passed over for files.
+/// How replies look is the business of single Redis commands alone.
 enum Subject {
     /// One server, or all of its cluster: the one that `--server` names, or a node of the cluster in `--data`.
     case server
@@ -27,6 +28,7 @@ enum Subject {
             unheard.append(.refused(Tool.server, "it works on this machine, on the cluster in --data"))
         case .files: unheard += [.refused(Tool.server, "it reads files and asks no server"), .passedOver(Tool.data)]
         }
+        if self == .files { unheard += Access.options.map { .passedOver($0) } }
         return unheard
     }
 }

@@ -199,7 +199,7 @@ package enum Tool {
                 kvctl --server 127.0.0.1:6379 info server
                 kvctl -- cluster info
             """,
-        version: version, declares: [data, server, json, raw, formatted, three],
+        version: version, declares: [data, server, json, raw, formatted, three] + Access.options,
         subcommands: [
             ToolCommand(
                 "cluster", abstract: "Runs a cluster of kvd processes on this machine.",

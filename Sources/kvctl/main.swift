@@ -25,6 +25,7 @@ case .failure(let error):
     exit(usageExitCode)
 case .run(let action, let values):
     do throws(Failure) {
+        try Access.choose(values, for: action)
         exit(try action.run(values))
     } catch {
         Console.error("Error: \(error.message)\n")

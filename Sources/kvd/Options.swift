@@ -88,6 +88,8 @@ struct Options: Sendable {
     var logLevel: LogLine.Level
     var diskMode: DiskMode
     var usesDirectIO: Bool
+    var security: SecurityOptions
+    var plainAddress: HostAndPort?
 }
 
 extension Options {
@@ -159,14 +161,14 @@ extension Options {
             Three nodes on one machine are started more easily with 'kvctl cluster up'.
 
             SIGTERM and SIGINT end the node in order, a second one at once. SIGHUP ends nothing: where the log (standard error) goes to a \
-            file, it goes on in a new one when the old one was moved away.
+            file, it goes on in a new one when the old one was moved away; and certificates and the secret are read again.
             """,
         version: "kvd \(Version.coracle) (compatible with Redis \(Version.redis))",
         declares: [
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
             stateFileLogBytes, stateRate, diskMode,
             directIO, clientsMax,
-        ],
+        ] + SecurityFlags.all,
         action: { Options.checked($0) })
 
     /// Values that don't fit together.
@@ -198,10 +200,13 @@ extension Options {
         node.stateFiles.tailBytes = min(node.stateFiles.tailBytes, values[stateFileLogBytes] / 2)
         node.stateFiles.busyBytesPerSecond = values[stateRate]
         node.limits.clientsMax = values[clientsMax]
+        let security: SecurityOptions
+        do { security = try SecurityFlags.options(values, cluster: node.clusterID, node: id) } catch { return .failure(error) }
         var options = Options(
             node: node, dataPath: values[data], clientAddress: values[listen].value, peerAddress: values[peerListen].value,
             webAddress: values[ifGiven: http]?.value,
-            logLevel: values[logLevel].level, diskMode: values[diskMode], usesDirectIO: values[directIO] == .on)
+            logLevel: values[logLevel].level, diskMode: values[diskMode], usesDirectIO: values[directIO] == .on,
+            security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value)
         addresses[id] = nil
         options.server.peers = addresses
         options.server.clientsMax = values[clientsMax]

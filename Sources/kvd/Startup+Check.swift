@@ -7,6 +7,7 @@ extension Startup {
     func checkOnly() -> Int32 {
         do {
             try checkAddresses()
+            if let flaw = try Credentials(options.security).flaws.first { throw Options.Problem(message: flaw) }
             let node = options.node
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
             print(
@@ -22,7 +23,7 @@ extension Startup {
     }
 
     private func checkAddresses() throws {
-        let addresses = [options.clientAddress, options.peerAddress, options.webAddress].compactMap { $0 }
+        let addresses = [options.clientAddress, options.peerAddress, options.webAddress, options.plainAddress].compactMap { $0 }
         for address in addresses {
             if address.port != 0 && addresses.count(where: { $0 == address }) > 1 {
                 throw Options.Problem(message: "\(address) is to be listened on twice: each purpose needs a port of its own")

@@ -38,9 +38,11 @@ struct Startup {
     private mutating func start() throws -> NodeServer {
         let signals = try SignalInbox()
         raiseLimits()
+        let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
         let web = try options.webAddress.map { address in try bind(address) } ?? []
+        let plain = try options.plainAddress.map { address in try bind(address) } ?? []
         let directory = try DataDirectory(path: options.dataPath)
         let identity = try directory.identity(clusterID: options.node.clusterID, nodeID: options.node.id)
         let (given, first) = try noteMembers(directory)
@@ -53,21 +55,34 @@ struct Startup {
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         let statistics = node.driverStatistics
         let disk = try DiskQueue(directory: directory, mode: options.diskMode, probe: probe, statistics: statistics)
-        let backend = try EpollBackend(statistics: statistics)
+        let backend = SecureBackend(
+            try EpollBackend(statistics: statistics), options: options.security, credentials: credentials, logger: logger,
+            statistics: statistics)
         let server = try NodeServer(
             options: options.server, backend: backend, handler: node, disk: disk, signals: signals, logger: logger,
             statistics: statistics, effects: effects)
         for socket in peers { try server.listenForPeers(on: socket) }
         for socket in clients { try server.listenForClients(on: socket) }
+        for socket in plain { try backend.listenForPlainClients(on: socket) }
         for socket in web { try server.listenForWeb(on: socket) }
         logger.log(
             .notice,
-            "kvd \(Version.coracle) serves clients on \(text(clients)), peers on \(text(peers)), "
+            "kvd \(Version.coracle) serves clients on \(text(clients + plain)), peers on \(text(peers)), "
                 + (web.isEmpty ? "" : "HTTP on \(text(web)), ") + "data in "
                 + "\(directory.path); log writes: \(statistics.diskMode.rawValue), "
                 + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us each when measured"
         )
+        warnOfOpenPeerPort(peers)
         return server
+    }
+
+    private func warnOfOpenPeerPort(_ sockets: [BoundSocket]) {
+        if options.security.peerTLS == .required || options.security.peerSecret == .required { return }
+        let open = sockets.filter { !$0.address.text.hasPrefix("127.") && !$0.address.text.hasPrefix("[::1]") }
+        if open.isEmpty { return }
+        logger.log(
+            .warning,
+            "whoever reaches \(text(open)) can pose as a node; require TLS (--peer-tls) or a secret (--peer-secret-file)")
     }
 
     /// The members that the node is started with, and those that the cluster began with: the second ones count until the log says something else.

@@ -19,7 +19,7 @@ import Testing
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage"],
         "ArgumentParsing": [],
-        "Posix": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Storage", "Synchronization"],
+        "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "HTTP", "Node", "Storage", "Synchronization"],
         "kvd": ["ArgumentParsing", "Base", "CLinux", "Consensus", "Glibc", "Node", "Posix", "Storage"],
         "Simulator": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
         "Differential": ["Base", "RESP", "Database"],
@@ -56,7 +56,7 @@ import Testing
     static let uncheckedSendable: Set<String> = [
         "Sources/Base/CodeFault.swift", "Sources/Base/Situation.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
-        "Sources/RESP/ReplyWriter.swift",
+        "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift",
     ]
 
     static func violations(_ file: SourceFile, _ rules: [(pattern: String, reason: String)]) -> [String] {

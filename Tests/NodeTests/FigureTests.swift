@@ -234,6 +234,12 @@ import Testing
         socket_reads:0
         socket_writes:0
         short_writes:0
+        tls_connections:0
+        connections_without_tls:0
+        handshake_failures:0
+        certificate_expiry_timestamp_seconds:0
+        links_by_certificate:0
+        links_by_secret:0
         waits:0
         queue_p0_usec:0
         queue_p0_usec:0

@@ -315,8 +315,8 @@ import Testing
             var backend = EpollBackend.Options()
             backend.acceptRest = .milliseconds(3_600_000)
             let harness = try Harness(backend: backend)
-            close(harness.server.backend.reserve)
-            harness.server.backend.reserve = -1
+            close(harness.server.backend.lower.reserve)
+            harness.server.backend.lower.reserve = -1
             let client = try TestClient(port: harness.clientPort)
             var taken: [Int32] = []
             while true {
@@ -332,8 +332,9 @@ import Testing
             guard harness.statistics.acceptErrors == errors, harness.statistics.turns == turns + 3 else { exit(2) }
             for descriptor in taken { close(descriptor) }
             // The rest is over.
-            for index in harness.server.backend.slots.indices where harness.server.backend.slots[index].role == .listener {
-                harness.server.backend.setDeadline(index, SystemClock.instant())
+            for index in harness.server.backend.lower.slots.indices
+            where harness.server.backend.lower.slots[index].role == .listener {
+                harness.server.backend.lower.setDeadline(index, SystemClock.instant())
             }
             client.send("x")
             try harness.turn(until: "it is served") { client.text == "x" }
@@ -352,7 +353,7 @@ import Testing
         try harness.turn(until: "all have left") { harness.handler.clientOutputs.isEmpty }
         #expect(harness.server.clients.isEmpty)
         // Places are used again.
-        #expect(harness.server.backend.slots.count < 110)
+        #expect(harness.server.backend.lower.slots.count < 110)
         #expect(harness.handler.events.filter { $0.hasPrefix("closed") }.count == 1000)
     }
 

@@ -181,7 +181,7 @@ import Testing
         let client = try TestClient(port: harness.clientPort)
         client.send("x")
         try harness.turn(until: "it is served") { client.text == "x" }
-        let slot = harness.server.backend.slots.first { $0.role == .open }
+        let slot = harness.server.backend.lower.slots.first { $0.role == .open }
         var value: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)
         #expect(getsockopt(slot?.descriptor ?? -1, Int32(IPPROTO_TCP), TCP_NODELAY, &value, &length) == 0 && value != 0)

@@ -71,6 +71,7 @@ final class EchoHandler: TurnHandler {
         case .peerAccepted(let link, _):
             linkOutputs[link.rawValue] = ByteBuffer()
             events.append("accepted \(link.rawValue)")
+        case .peerProven(_, let node, let proof): events.append("node \(node) proven by \(proof)")
         case .peerBytes(let link, let bytes): events.append("peer \(link.rawValue) says \(bytes.text)")
         case .peerClosed(let link):
             linkOutputs[link.rawValue] = nil
@@ -112,7 +113,7 @@ final class EchoHandler: TurnHandler {
 /// A server on ports of its own, turned by the test: no thread, no waiting but in the loop itself.
 final class Harness {
     let handler = EchoHandler()
-    let server: Server<EpollBackend, EchoHandler>
+    let server: Server<SecureBackend<EpollBackend>, EchoHandler>
     let statistics = DriverStatistics()
     let disk: DiskQueue
     let directory: TemporaryDirectory
@@ -121,14 +122,17 @@ final class Harness {
 
     init(
         options: ServerOptions = ServerOptions(), backend: EpollBackend.Options = EpollBackend.Options(),
-        mode: DiskMode = .inline, signals: SignalInbox? = nil
+        mode: DiskMode = .inline, signals: SignalInbox? = nil,
+        security: SecurityOptions = SecurityOptions(cluster: ClusterID(high: 1, low: 2), node: NodeID(1))
     ) throws {
         directory = try TemporaryDirectory()
         let data = try DataDirectory(path: directory.path)
         disk = try DiskQueue(
             directory: data, mode: mode, probe: DiskProbe.Result(typical: .microseconds(100), isDirect: true),
             statistics: statistics)
-        let network = try EpollBackend(options: backend, statistics: statistics)
+        let network = SecureBackend(
+            try EpollBackend(options: backend, statistics: statistics), options: security, credentials: try Credentials(security),
+            logger: Logger(level: .error, node: "test"), statistics: statistics)
         server = try Server(
             options: options, backend: network, handler: handler, disk: disk, signals: signals,
             logger: Logger(level: .error, node: "test"), statistics: statistics)

@@ -47,3 +47,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Durable writes of the node at {{ $labels.instance }} take {{ $value | humanizeDuration }}
+      - alert: CoracleCertificateExpiring
+        expr: (coracle_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of the node at {{ $labels.instance }} expires within two weeks

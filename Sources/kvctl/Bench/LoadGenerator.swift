@@ -80,10 +80,9 @@ final class LoadGenerator {
         clients = .allocate(capacity: load.clients)
         epoll = epoll_create1(0)
         if epoll < 0 { throw .system("can't make an epoll instance") }
-        let deadline = monotonicNow() + .milliseconds(5000)
         for index in 0..<load.clients {
             let address = addresses[index % addresses.count]
-            let stream = try connect(to: address, deadline: deadline)
+            let stream = try Connection(to: address, timeout: .milliseconds(5000)).stream
             (clients + index).initialize(to: Client(stream: stream, address: address))
             clientCount += 1
             if !watch(index, coracle_epollin(), EPOLL_CTL_ADD) { throw .system("can't watch a connection") }
@@ -206,6 +205,7 @@ final class LoadGenerator {
             return
         case .closed(_): throw Failure("\(clients[index].address) closed a connection")
         case .failed(let code): throw .system("lost a connection to \(clients[index].address)", code)
+        case .refused(let reason): throw Failure("no TLS with \(clients[index].address): \(reason)")
         }
         if clients[index].isBlocked {
             clients[index].isBlocked = false
@@ -221,7 +221,10 @@ final class LoadGenerator {
         case .wouldBlock: return
         case .closed(_): throw Failure("\(client.pointee.address) closed a connection")
         case .failed(let code): throw .system("lost a connection to \(client.pointee.address)", code)
+        case .refused(let reason): throw Failure("no TLS with \(client.pointee.address): \(reason)")
         }
+        // A message of TLS itself.
+        if input.isEmpty { return }
         let latency = monotonicNow().nanoseconds - client.pointee.startedAt
         var position = 0
         let view = input.view

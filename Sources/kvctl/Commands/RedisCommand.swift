@@ -135,6 +135,10 @@ enum Servers {
         let address = connection.address
         var status = NodeStatus(id: 0, client: address, peer: nil, process: nil, state: .running)
         let reply = try connection.ask(["KV.STATUS"], deadline: deadline)
+        if reply.isError, let text = reply.text {
+            if text.hasPrefix("NOPERM") { throw Failure("this user may not ask whose node it is; give --server \(address)") }
+            if text.hasPrefix("NOAUTH") || text.hasSuffix("requires TLS") { throw Failure("\(address): \(text)") }
+        }
         do throws(Failure) { try status.take(reply) } catch {
             throw Failure("another server listens at \(address), which is no kvd; ask it with --server \(address)")
         }

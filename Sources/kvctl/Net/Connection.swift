@@ -8,7 +8,7 @@ func monotonicNow() -> Instant { SystemClock.instant() }
 /// Connects to a server; all addresses of its name are tried.
 ///
 /// - Throws: a failure that names the address and the reason: refused, timed out, unknown host.
-func connect(to address: Address, deadline: Instant) throws(Failure) -> ClientStream {
+private func connect(to address: Address, deadline: Instant) throws(Failure) -> ClientStream {
     let found = try address.resolved()
     do throws(PosixError) { return try ClientStream.connect(to: found, deadline: deadline) } catch {
         guard case .connect(let refusals) = error else { throw Failure("\(error)") }
@@ -25,15 +25,26 @@ final class Connection {
     let address: Address
     /// Ends every wait when one has come.
     var stop: StopSignals?
-    private let stream: ClientStream
+    /// For who goes on without waiting, once nothing is on its way.
+    let stream: ClientStream
     private let input = ByteBuffer(capacity: 16 << 10)
     private let output = ByteBuffer(capacity: 4 << 10)
     private var parser = ReplyParser()
 
-    /// Connects within `timeout`.
+    /// Connects within `timeout`, and gets in as `Access` says.
     init(to address: Address, timeout: Nanoseconds = .milliseconds(2000)) throws(Failure) {
         self.address = address
-        stream = try connect(to: address, deadline: monotonicNow() + timeout)
+        let deadline = monotonicNow() + timeout
+        stream = try connect(to: address, deadline: deadline)
+        let access = Access.current
+        if let context = access.tls {
+            do throws(SecurityError) {
+                try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
+            } catch { throw Failure("no TLS with \(address): \(error)") }
+        }
+        guard let (user, password) = access.login else { return }
+        let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
+        if reply.isError { throw Failure("can't log in to \(address) as '\(user)': \(reply.text ?? "error")") }
     }
 
     /// Sends a command and waits for its reply until `deadline`.
@@ -56,6 +67,7 @@ final class Connection {
             case .wouldBlock: try wait(forRoom: true, deadline)
             case .closed(_): throw Failure("\(address) closed the connection", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
+            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
             }
         }
     }
@@ -83,6 +95,7 @@ final class Connection {
             case .closed(let hadUnread):
                 throw Failure("\(address) closed the connection\(hadUnread ? " before it had read all" : "")", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
+            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
             }
         }
     }

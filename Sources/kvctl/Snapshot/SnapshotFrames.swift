@@ -63,7 +63,7 @@ enum SnapshotFrames {
                 return "term \(term): commands \(segment.first) to \(segment.first + UInt64(segment.count) - 1) of node "
                     + "\(segment.owner), run \(segment.incarnation)"
             case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .stateFileRequest,
-                .stateFilePiece:
+                .stateFilePiece, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"
             }
         }

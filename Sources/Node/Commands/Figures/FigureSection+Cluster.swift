@@ -134,6 +134,22 @@ extension FigureSection {
             .counter("socket_reads", "reads from sockets") { $0.driver.reads },
             .counter("socket_writes", "writes to sockets") { $0.driver.writes },
             .counter("short_writes", "writes that the socket did not take whole") { $0.driver.shortWrites },
+            .counter("tls_connections", "connections with TLS, on all ports") { $0.driver.tlsConnections },
+            .counter("connections_without_tls", "connections of clients without TLS where it is optional") {
+                $0.driver.connectionsWithoutTLS
+            },
+            .counter("handshake_failures", "connections that failed at TLS or at the proof of membership") {
+                $0.driver.handshakeFailures
+            },
+            .gauge("certificate_expiry_timestamp_seconds", "when the node's certificate expires; 0 without one") {
+                Int(($0.driver.certificateExpiry?.milliseconds ?? 0) / 1000)
+            },
+            .gauge("links_by_certificate", "links with nodes that have proven themselves with TLS") { source in
+                source.node.links.values.count { $0.isOpen && $0.proven?.by == .certificate }
+            },
+            .gauge("links_by_secret", "links with nodes that have proven themselves with the secret") { source in
+                source.node.links.values.count { $0.isOpen && $0.proven?.by == .secret }
+            },
             .counter("waits", "waits for events") { $0.driver.waits },
             .times("disk_write", "a durable write to the log") { $0.driver.diskWriteTime },
             .times("turn", "a turn") { $0.driver.turnTime },

@@ -1,0 +1,86 @@
+import ArgumentParsing
+import Base
+import Posix
+
+extension SecurityOptions.Mode: ArgumentValue {}
+
+/// The options of `kvd` for TLS and the nodes' secret (docs/guides/encryption.md). To name a file is to require its use, unless a mode says otherwise.
+enum SecurityFlags {
+    /// Between nodes TLS is always mutual.
+    private enum PeerMode: String, CaseIterable, ArgumentValue {
+        case off, optional, required
+
+        var mode: SecurityOptions.Mode { self == .off ? .off : self == .optional ? .optional : .required }
+    }
+
+    private static func file(_ name: String, _ help: String) -> Option<String> { Option(name, placeholder: "file", help: help) }
+
+    private static let certificate = file(
+        "tls-cert-file", "The node's certificate and its chain (PEM). SIGHUP reloads certificates, keys and the secret.")
+    private static let key = file("tls-key-file", "The certificate's key (PEM, without a passphrase).")
+    private static let authorities = file("tls-ca-file", "The authorities that sign certificates of nodes and clients (PEM).")
+    private static let clientTLS = Option<SecurityOptions.Mode>(
+        "client-tls", placeholder: "mode",
+        help: "TLS at --listen: off, optional, required (the default with a certificate), or mutual (clients show certificates).")
+    static let plainListen = Option<Address>(
+        "plain-listen", placeholder: "host:port", help: "A second address for clients, without TLS.")
+    private static let webTLS = Option<SecurityOptions.Mode>(
+        "http-tls", default: .off, placeholder: "mode", help: "TLS at --http: off, optional, required or mutual.")
+    private static let peerTLS = Option<PeerMode>(
+        "peer-tls", placeholder: "mode",
+        help: "TLS between nodes: off, optional (dials with it, accepts both), or required (the default with a certificate).")
+    private static let peerCertificate = file("peer-cert-file", "Between nodes, instead of --tls-cert-file.")
+    private static let peerKey = file("peer-key-file", "Between nodes, instead of --tls-key-file.")
+    private static let peerAuthorities = file("peer-ca-file", "Between nodes, instead of --tls-ca-file.")
+    private static let secretFile = file(
+        "peer-secret-file", "A secret of all nodes, which proves membership on links without TLS. Further lines are accepted too."
+    )
+    private static let secret = Option<PeerMode>(
+        "peer-secret-mode", placeholder: "mode",
+        help: "The secret: off, optional (dials with it, accepts links without), or required (the default with a file).")
+
+    static let all: [any Declaration] = [
+        certificate, key, authorities, clientTLS, plainListen, webTLS, peerTLS, peerCertificate, peerKey, peerAuthorities,
+        secretFile, secret,
+    ]
+
+    /// - Throws: where something is asked for without its files.
+    static func options(_ values: Values, cluster: ClusterID, node: NodeID) throws(Options.Problem) -> SecurityOptions {
+        func require(_ condition: Bool, _ message: String) throws(Options.Problem) {
+            if !condition { throw Options.Problem(message: message) }
+        }
+        let files = TLSFiles(
+            certificate: values[ifGiven: certificate], key: values[ifGiven: key], authorities: values[ifGiven: authorities])
+        try require((files.certificate == nil) == (files.key == nil), "--tls-cert-file and --tls-key-file go together")
+        try require(
+            (values[ifGiven: peerCertificate] == nil) == (values[ifGiven: peerKey] == nil),
+            "--peer-cert-file and --peer-key-file go together")
+        let peerFiles = TLSFiles(
+            certificate: values[ifGiven: peerCertificate] ?? files.certificate, key: values[ifGiven: peerKey] ?? files.key,
+            authorities: values[ifGiven: peerAuthorities] ?? files.authorities)
+        try require(
+            peerFiles.authorities == nil || peerFiles.certificate != nil, "authorities are of no use without --tls-cert-file")
+
+        var options = SecurityOptions(cluster: cluster, node: node)
+        options.clientTLS = values[ifGiven: clientTLS] ?? (files.certificate == nil ? .off : .required)
+        options.webTLS = values[webTLS]
+        for (name, mode) in [("--client-tls", options.clientTLS), ("--http-tls", options.webTLS)] where mode != .off {
+            try require(files.certificate != nil, "\(name) \(mode) needs --tls-cert-file and --tls-key-file")
+            try require(mode != .mutual || files.authorities != nil, "\(name) mutual needs --tls-ca-file")
+            options.files = files
+        }
+        options.peerTLS = values[ifGiven: peerTLS]?.mode ?? (peerFiles.certificate == nil ? .off : .required)
+        if options.peerTLS != .off {
+            try require(peerFiles.certificate != nil, "--peer-tls \(options.peerTLS) needs --tls-cert-file and --tls-key-file")
+            try require(
+                peerFiles.authorities != nil, "TLS between nodes needs --tls-ca-file; for clients alone give --peer-tls off")
+            options.peerFiles = peerFiles
+        }
+        options.peerSecret = values[ifGiven: secret]?.mode ?? (values[ifGiven: secretFile] == nil ? .off : .required)
+        if options.peerSecret != .off {
+            options.secretPath = values[ifGiven: secretFile]
+            try require(options.secretPath != nil, "--peer-secret-mode \(options.peerSecret) needs --peer-secret-file")
+        }
+        return options
+    }
+}

@@ -1,0 +1,131 @@
+import Base
+import Testing
+
+@testable import Node
+
+@Suite struct PeerAdmissionTests {
+    static let cluster = ClusterID(high: 1, low: 2)
+    static let wrongSecret = "the two nodes have different secrets, or belong to different clusters"
+
+    /// One end of a connection.
+    final class Side {
+        let input = ByteBuffer()
+        let output = ByteBuffer()
+        var admission: PeerAdmission
+        var failure: PeerAdmission.Failure?
+        var heard: [UInt8] = []
+
+        init(
+            _ node: UInt32, dials: UInt32? = nil, _ evidence: PeerAdmission.Evidence = .secrets([[1]]), nonce: UInt8 = 0,
+            cluster: ClusterID = PeerAdmissionTests.cluster
+        ) {
+            admission = PeerAdmission(
+                cluster: cluster, node: NodeID(node), dialled: dials.map { NodeID($0) }, evidence: evidence,
+                nonce: [UInt8](repeating: nonce, count: PeerAdmission.nonceBytes), output: output)
+        }
+
+        /// A byte at a time.
+        func hear(_ bytes: [UInt8]) {
+            heard += bytes
+            for byte in bytes where failure == nil {
+                input.append(byte: byte)
+                do { try admission.receive(input, output: output) } catch { failure = error }
+            }
+        }
+
+        func meet(_ other: Side) {
+            for (from, to) in [(self, other), (other, self), (self, other), (other, self)] {
+                to.hear(from.output.view.array)
+                from.output.removeAll()
+            }
+        }
+    }
+
+    private let challengeBytes = PeerFrame.headerBytes + 4 + PeerAdmission.nonceBytes
+
+    @Test func nodesMeetAtEveryStepOfAChangeOfTheSecret() {
+        let steps: [[[UInt8]]] = [[[1]], [[1], [2]], [[2], [1]], [[2]]]
+        for (one, other) in Array(zip(steps, steps.dropFirst())) + Array(zip(steps.dropFirst(), steps)) {
+            let (dialler, acceptor) = (Side(2, dials: 1, .secrets(one)), Side(1, .secrets(other)))
+            dialler.meet(acceptor)
+            #expect(dialler.admission.peer == NodeID(1) && acceptor.admission.peer == NodeID(2))
+            acceptor.hear([7, 8])
+            #expect(acceptor.input.view.array == [7, 8])
+        }
+    }
+
+    @Test func anotherSecretOrClusterIsRefusedAndGetsNoProof() {
+        for dialler in [Side(2, dials: 1, .secrets([[9]])), Side(2, dials: 1, cluster: ClusterID(high: 1, low: 3))] {
+            let acceptor = Side(1)
+            dialler.meet(acceptor)
+            #expect(acceptor.failure == .objection(Self.wrongSecret) && dialler.heard.count == challengeBytes)
+        }
+    }
+
+    @Test func anotherNodeThanTheDialledOneGetsNoProof() {
+        let (dialler, acceptor) = (Side(3, dials: 2), Side(1))
+        dialler.meet(acceptor)
+        #expect(dialler.failure != nil && acceptor.heard.count == challengeBytes)
+    }
+
+    @Test func aProofCountsOnceAndInOneDirection() {
+        let (dialler, acceptor) = (Side(2, dials: 1), Side(1))
+        dialler.meet(acceptor)
+        let (laterDialler, laterAcceptor, mirrored) = (Side(2, dials: 1, nonce: 1), Side(1, nonce: 1), Side(1, dials: 1))
+        laterDialler.hear(dialler.heard)
+        laterAcceptor.hear(acceptor.heard)
+        mirrored.hear(mirrored.output.view.array)
+        mirrored.hear(mirrored.output.view.dropFirst(challengeBytes).array)
+        for side in [laterDialler, laterAcceptor, mirrored] { #expect(side.failure == .objection(Self.wrongSecret)) }
+    }
+
+    @Test func aCertificateHasToNameTheNode() {
+        let own = "coracle://\(Self.cluster)/"
+        for (name, flaw) in [
+            (own + "2", nil), (own + "22", "is for another node"), ("coracle://0f/2", "is for another cluster"),
+            ("urn:other", "names no node"),
+        ] {
+            let acceptor = Side(1, .certificate(names: [name]))
+            Side(2, dials: 1, .certificate(names: [own + "1"])).meet(acceptor)
+            #expect(acceptor.failure == flaw.map { .objection("the certificate of node 2 \($0)") })
+            #expect((acceptor.admission.peer == NodeID(2)) == (flaw == nil))
+        }
+    }
+
+    @Test func generatedFramesAdmitNobody() {
+        var random = RandomGenerator(seed: 1)
+        let types: [PeerFrameType] = [.challenge, .proof, .refusal, .hello, .removal]
+        var proofsJudged = 0
+        for round in 0..<500 {
+            let frames = ByteBuffer()
+            for place in 0..<2 {
+                let count = random.chance(3, in: 4) ? [36, 32][place] : random.index(below: 40)
+                let payload = ([1, 0, 0, 0] + (0..<36).map { _ in UInt8(random.index(below: 256)) }).prefix(count)
+                let type = types[random.chance(3, in: 4) ? place : random.index(below: types.count)]
+                Array(payload).withView { PeerFrame.encode(type, payload: $0, into: frames) }
+            }
+            if random.chance(1, in: 4) { frames.overwrite(at: random.index(below: frames.count), integer: UInt8(round % 256)) }
+            let side = Side(2, dials: round % 2 == 0 ? 1 : nil)
+            side.hear(frames.view.array)
+            #expect(side.admission.peer == nil)
+            if side.failure == .objection(Self.wrongSecret) { proofsJudged += 1 }
+            if case .refused(let words) = side.failure { #expect(words.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7F }) }
+        }
+        #expect(proofsJudged > 100)
+    }
+
+    @Test func aHelloHasToBeOfTheNodeThatWasProven() throws {
+        let cluster = try MiniCluster(3)
+        try #require(cluster.elect() >= 0)
+        let machine = cluster.machines[0]
+        let node = try #require(machine.node)
+        let (link, hello) = (PeerLinkID(1 << 40), ByteBuffer())
+        PeerHello(clusterID: node.options.clusterID, sender: NodeID(2), receiver: NodeID(1), incarnation: Incarnation(1))
+            .encodeFrame(into: hello)
+        node.handle(.peerAccepted(link, address: "x:1"), now: cluster.now, into: &machine.effects)
+        node.handle(.peerProven(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
+        node.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
+        #expect(machine.effects.closePeers == [link])
+        #expect(node.output(of: link)?.view.text.contains("hello as node 2, and has proven to be node 3") == true)
+    }
+}

@@ -1,0 +1,150 @@
+import Base
+import Foundation
+import Node
+import Testing
+
+@testable import Posix
+
+/// The layer without OpenSSL. Tests/encryption has it with.
+@Suite struct SecurityTests {
+    /// Records are their content and 22 bytes, as those of TLS 1.3 are.
+    final class Session: TLSSession {
+        let output = ByteBuffer()
+        let isEstablished = true
+        let hasInputEnded = false
+        let otherCertificate: Certificate? = nil
+        func receive(_ bytes: ByteView, into plaintext: ByteBuffer) { plaintext.append(bytes) }
+        func seal(_ plaintext: ByteView) { output.append(zeros: plaintext.count + 22) }
+        func endOutput() { output.append(zeros: 24) }
+    }
+
+    /// A socket that takes, and whose other end has, as much as the test says.
+    final class Wire: NetworkBackend {
+        var (room, taken, arrived) = (0, 0, 0)
+        func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
+            let count = min(room - taken, buffer.count)
+            buffer.consume(count)
+            taken += count
+            return buffer.isEmpty ? .sent : .blocked
+        }
+        func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { taken - arrived <= rest }
+        func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
+        func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
+        func dial(_ address: SocketAddress, deadline: Instant) -> SocketID { SocketID(packed: 0) }
+        func hasEnded(_ socket: SocketID) -> Bool { false }
+        func setReading(_ socket: SocketID, enabled: Bool) {}
+        func close(_ socket: SocketID) {}
+        func closeGracefully(_ socket: SocketID, deadline: Instant) {}
+        func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) -> Bool { false }
+    }
+
+    let wire = Wire()
+    let layer: SecureBackend<Wire>
+    let socket = SocketID(packed: 0)
+    let replies = ByteBuffer()
+    let record = tlsRecordBytesMax + 22
+
+    init() throws {
+        var options = SecurityOptions(cluster: ClusterID(high: 1, low: 2), node: NodeID(1))
+        options.clientTLS = .required
+        layer = SecureBackend(
+            wire, options: options, credentials: try Credentials(options), logger: Logger(level: .error, node: "test"),
+            statistics: DriverStatistics())
+        let session = Session()
+        layer.streams = [(socket, TLSStream(session, output: session.output))]
+        replies.append(zeros: 4 << 20)
+    }
+
+    private func send(_ buffer: ByteBuffer, room: Int) -> SendOutcome {
+        wire.room = room
+        layer.stream(of: socket)?.isBlocked = false
+        return layer.send(socket, from: buffer)
+    }
+
+    @Test func bytesHaveLeftWhenTheirWholeRecordHas() {
+        for room in [0, record - 1, record, 3 * record, 7 * record - 1, 7 * record + 1] {
+            #expect(send(replies, room: room) == .blocked)
+            #expect(replies.passed == room / record * tlsRecordBytesMax && wire.taken == room)
+        }
+    }
+
+    @Test func bytesHaveArrivedWhenTheirWholeRecordHas() {
+        _ = send(replies, room: 4 * record)
+        wire.arrived = record - 1
+        #expect(!layer.hasArrived(socket, but: replies.passed - 10))
+        wire.arrived = 2 * record
+        #expect(layer.hasArrived(socket, but: replies.passed - 10))
+    }
+
+    @Test func recordsThatWaitLeaveNeitherInAHoldNorAtAClose() {
+        _ = send(replies, room: 10)
+        #expect(send(ByteBuffer(), room: .max) == .sent)
+        layer.closeGracefully(socket, deadline: .never)
+        #expect(wire.taken == 10 && replies.passed == 0)
+    }
+
+    @Test func droppedOutputEndsTheConnection() {
+        _ = send(replies, room: 10)
+        replies.removeAll()
+        replies.append("+OK\r\n")
+        #expect(send(replies, room: .max) == .broken(reason: "its output was dropped"))
+    }
+
+    @Test func aFastReaderGetsItsShareOfATurn() {
+        #expect(send(replies, room: .max) == .blocked && replies.passed >> 20 == 1)
+    }
+
+    private func node(_ id: UInt32, dials other: Harness? = nil, time: UInt64 = 60_000) throws -> Harness {
+        let directory = try TemporaryDirectory()
+        directory.put("secret", Data(repeating: 0x61, count: 32))
+        var security = SecurityOptions(cluster: ClusterID(high: 1, low: 2), node: NodeID(id))
+        (security.peerSecret, security.secretPath) = (.required, directory.path + "/secret")
+        (security.handshakeTime, security.dialledHandshakeTime) = (.milliseconds(time), .milliseconds(time))
+        var options = ServerOptions()
+        if let other { options.peers = [NodeID(1): try HostAndPort("127.0.0.1:\(other.peerPort)")] }
+        let harness = try withExtendedLifetime(directory) { try Harness(options: options, security: security) }
+        if other != nil { harness.wish { $0.dial.append(NodeID(1)) } }
+        return harness
+    }
+
+    @Test func silentConnectionsAreNotReportedAndKeepNoMemberOut() throws {
+        let there = try node(1)
+        let silent = try (0..<40).map { _ in try TestClient(port: there.peerPort) }
+        try there.turn(until: "the oldest are closed") { silent.count { $0.text.isEmpty && $0.hasEnded } == 8 }
+        let here = try node(2, dials: there)
+        try here.turn(until: "it is open") {
+            try there.turns(1)
+            return !here.handler.events.isEmpty
+        }
+        #expect(here.handler.events == ["dialled 1", "node 1 proven by secret"])
+        #expect(there.handler.events == ["accepted 1", "node 2 proven by secret"])
+    }
+
+    @Test func aHandshakeHasItsTime() throws {
+        let there = try node(1, time: 20)
+        let silent = try TestClient(port: there.peerPort)
+        try there.turn(until: "it is closed") { silent.text.isEmpty && silent.hasEnded }
+        let here = try node(2, dials: there, time: 20)
+        try here.turn(until: "it fails") { here.handler.events == ["dial failed 1: the handshake took more than 20 ms"] }
+        #expect(there.handler.events.isEmpty && there.server.backend.handshakeCount(on: Purpose.peers) == 0)
+    }
+
+    @Test func aSilentClientIsAPlainOneWhereTLSIsOptional() throws {
+        var security = layer.options
+        (security.clientTLS, security.handshakeTime) = (.optional, .milliseconds(20))
+        let harness = try Harness(security: security)
+        let client = try TestClient(port: harness.clientPort)
+        try harness.turn(until: "it is reported") { harness.handler.events == ["opened 1"] }
+        client.send("ping")
+        try harness.turn(until: "it is answered") { client.text == "ping" }
+    }
+
+    #if !TLS
+        @Test func aBuildWithoutTLSSaysSo() {
+            let error = #expect(throws: SecurityError.self) {
+                _ = try TLSFiles(certificate: "a", key: "b", authorities: nil).load()
+            }
+            #expect(error?.description.contains("--traits TLS") == true)
+        }
+    #endif
+}
