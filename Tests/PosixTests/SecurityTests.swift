@@ -131,7 +131,7 @@ import Testing
 
     @Test func aSilentClientIsAPlainOneWhereTLSIsOptional() throws {
         var security = layer.options
-        (security.clientTLS, security.handshakeTime) = (.optional, .milliseconds(20))
+        (security.clientTLS, security.clientHandshakeTime) = (.optional, .milliseconds(20))
         let harness = try Harness(security: security)
         let client = try TestClient(port: harness.clientPort)
         try harness.turn(until: "it is reported") { harness.handler.events == ["opened 1"] }

@@ -14,12 +14,17 @@ extension SecureBackend {
 
     /// The connection is there.
     func begin<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
-        handshake.deadline = SystemClock.instant() + (handshake.isDialled ? options.dialledHandshakeTime : options.handshakeTime)
+        handshake.deadline = SystemClock.instant() + time(for: handshake)
         nextDeadline = min(nextDeadline, handshake.deadline)
         if handshake.isDialled { return advance(handshake, sink: sink) }
         if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax { makeRoom() }
         handshakes[handshake.socket] = handshake
         handshakeCounts[handshake.purpose, default: 0] += 1
+    }
+
+    private func time(for handshake: Handshake) -> Nanoseconds {
+        if handshake.isDialled { return options.dialledHandshakeTime }
+        return handshake.purpose == Purpose.clients ? options.clientHandshakeTime : options.handshakeTime
     }
 
     /// Ends the oldest handshake of the host that has most. Refusing the newest would let strangers keep members out by saying nothing.
@@ -111,8 +116,7 @@ extension SecureBackend {
                 continue
             }
             lower.close(handshake.socket)
-            let time = handshake.isDialled ? options.dialledHandshakeTime : options.handshakeTime
-            failed(handshake, "the handshake took more than \(time.rawValue / 1_000_000) ms", sink: sink)
+            failed(handshake, "the handshake took more than \(time(for: handshake).rawValue / 1_000_000) ms", sink: sink)
         }
         // Not for each of many: this looks at all.
         nextDeadline = max(handshakes.values.map(\.deadline).min() ?? .never, now + .milliseconds(50))

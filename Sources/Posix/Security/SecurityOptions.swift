@@ -24,7 +24,9 @@ package struct SecurityOptions: Sendable {
     package var peerFiles: TLSFiles?
     package var secretPath: String?
 
-    /// How long the handshake of an accepted connection may take.
+    /// How long a client's handshake may take. When thousands connect at once, the last one waits for all others, here and in its own process.
+    var clientHandshakeTime = Nanoseconds.milliseconds(60_000)
+    /// That of a connection to another port.
     var handshakeTime = Nanoseconds.milliseconds(5_000)
     /// That of a dialled one: it leaves some of `ServerOptions.dialTime` for a name's other addresses.
     var dialledHandshakeTime = Nanoseconds.milliseconds(1_000)

@@ -47,7 +47,8 @@ struct Access: Sendable {
     static func choose(_ values: Values, for action: Tool.Action) throws(Failure) {
         switch action {
         // These ask no server: a mistake in the environment does not stop them.
-        case .down, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot: return
+        case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot:
+            return
         default: break
         }
         let access = Access(tls: try context(values), serverName: name.value(values), login: try login(values))
