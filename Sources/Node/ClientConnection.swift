@@ -17,6 +17,7 @@ final class ClientConnection {
     let input = ByteBuffer(capacity: 16)
     var parser: RequestParser
     var version = RESPVersion.two
+    @exclusivity(unchecked) var login = Login()
     /// The selected database, 0 ... 15.
     var database = 0
     var name: [UInt8] = []
@@ -89,7 +90,7 @@ final class ClientConnection {
     var isEndingScript = false
     /// `SAVE` is at work, likewise.
     var isSaving = false
-    /// `KV.SNAPSHOT FETCH` waits for the disk, likewise.
+    /// `KV.SNAPSHOT FETCH`, `ACL LOAD` or `ACL SAVE` waits for the disk, likewise.
     var isFetching = false
     /// CLIENT TRACKING is on (`Node+Tracking`).
     var tracking: ClientTracking?

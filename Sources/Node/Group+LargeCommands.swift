@@ -34,6 +34,7 @@ extension Group {
             connection: connection, arguments: lasting, source: source ?? connection.input,
             item: CommandBatch.LargeItem(
                 kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
+                user: connection.login.user,
                 arguments: arguments),
             skipsReply: connection.skipsNextReply)
         connection.skipsNextReply = false

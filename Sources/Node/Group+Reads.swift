@@ -8,6 +8,7 @@ import RESP
 extension Group {
     /// Notes the command in `arguments` as a read of this turn.
     func gatherRead(_ connection: ClientConnection) {
+        check(connection.login.isAccepted, "only who has logged in reads")
         reads.open(now: node.now.instant).append(node.arguments, connection: connection.id, database: connection.database)
         connection.readsInFlight += 1
     }
@@ -58,6 +59,7 @@ extension Group {
             if batch.served < batch.reads.count { return }
             reads.removeNext()
             if let request = batch.probe { node.confirmReady(request) }
+            if !batch.logins.isEmpty { node.answerLogins(batch.logins, isConfirmed: true) }
             reads.recycle(batch)
         }
     }
@@ -91,7 +93,8 @@ extension Group {
         machine.read(
             command, arguments: node.readArguments, database: database,
             readTime: isPlanted(.ownClock) ? node.now.wall : batch.wall, random: node.random.next(),
-            reply: connection.writer)
+            reply: connection.writer,
+            user: connection.login.user, connection: connection.id.rawValue)
         machine.execution.notesUse = true
         if machine.isSuspended { return suspendRead(connection, command, database: database, of: batch) }
         finishRead(connection, command, database: database, since: batch.since, from: before)
@@ -137,7 +140,7 @@ extension Group {
         batch.reads.removeAll { $0.connection == connection.id }
         connection.readsInFlight -= mine.count
         check(connection.readsInFlight == 0, "all reads of the connection went")
-        if batch.reads.isEmpty {
+        if batch.reads.isEmpty && batch.logins.isEmpty {
             reads.gathering = nil
             reads.recycle(batch)
         }
@@ -173,6 +176,7 @@ extension Group {
     private func isOverdue(_ batch: ReadQueue.Batch) -> Bool { batch.since + node.options.noLeaderGrace <= node.now.instant }
 
     private func refuse(_ batch: ReadQueue.Batch) {
+        node.answerLogins(batch.logins, isConfirmed: false)
         for read in batch.reads[batch.served...] {
             guard let connection = node.clients[read.connection.rawValue] else { continue }
             connection.writer.error(refusal)

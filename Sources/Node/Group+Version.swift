@@ -8,6 +8,7 @@ extension Group {
     /// Says in the log that a newer version counts, when every member runs a release that knows it. On the leader alone.
     func raiseVersion() {
         guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
+        if machine.isBlank && machine.appliedTerm == raft.term { node.access.sawBeginning = true }
         var newest = node.options.release.newest
         for peer in raft.peerIDs {
             guard let position = node.peerPosition(peer), node.openLink(to: peer) != nil,
@@ -17,7 +18,9 @@ extension Group {
         }
         if newest <= machine.clusterVersion || versionTold == (newest, raft.term) { return }
         versionTold = (newest, raft.term)
-        tell(.clusterVersion, UInt64(newest.rawValue))
+        let isNew = node.access.sawBeginning && machine.clusterVersion == .first
+        let protects = isNew && newest >= .third && node.options.access.protectsNewCluster
+        tell(.clusterVersion, [UInt64(newest.rawValue)] + (protects ? [1] : []))
     }
 
     /// Goes by what the state says after it was loaded, or after an entry that may have changed it. False when this release can't.

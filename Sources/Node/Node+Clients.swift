@@ -35,6 +35,7 @@ extension Node {
             id: connection, address: address, localAddress: local, openedAt: now.instant,
             parser: RequestParser(limits: configuration.requestLimits))
         clients[connection.rawValue] = opened
+        logOut(opened)
         if clients.count > configuration.clientsMax {
             statistics.connectionsRejected += 1
             opened.writer.error("ERR max number of clients reached")
@@ -130,7 +131,9 @@ extension Node {
         while offset < input.count && !connection.isClosing {
             switch connection.parser.next(in: input.dropFirst(offset), arguments: arguments) {
             case .command(let consumed):
-                let taken = consumed > options.limits.commandBytesMax ? refuseLarge(connection, consumed) : take(connection)
+                let taken =
+                    consumed > options.limits.commandBytesMax
+                    ? refuseLarge(connection, consumed) : take(connection, rest: input.count - offset)
                 if case .taken = taken {
                     offset += consumed
                     continue
@@ -146,7 +149,7 @@ extension Node {
             case .empty(let consumed): offset += consumed
             case .incomplete: return offset
             case .failure(let error):
-                if !connection.isIdle {
+                if !connection.isIdle || awaitsLimits(connection, error, rest: input.count - offset) {
                     connection.isStalled = true
                     return offset
                 }
@@ -157,8 +160,8 @@ extension Node {
         return offset
     }
 
-    /// Takes the command in `arguments`.
-    private func take(_ connection: ClientConnection) -> Taken {
+    /// Takes the command in `arguments`, which begins `rest` bytes before the end of the input.
+    private func take(_ connection: ClientConnection, rest: Int) -> Taken {
         if connection.owesLocalReply { return .mustWait }
         if connection.awaitsOutcome {
             if !connection.isIdle { return .mustWait }
@@ -169,6 +172,9 @@ extension Node {
         }
         if connection.skipsReply { connection.skipsReply = false }
         let resolution = table.resolve(arguments)
+        var needsLook = connection.login.isGuarded
+        if case .command(let command) = resolution, mayHoldSecrets[command.index] { needsLook = true }
+        if needsLook, let taken = admit(connection, resolution, rest: rest) { return taken }
         if group.scriptSince != nil, case .command(let command) = resolution, let taken = takeBesideScript(connection, command) {
             return taken
         }
@@ -323,8 +329,10 @@ extension Node {
     func gatherProposal(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ connection: ClientConnection, database: Int
     ) {
+        check(connection.login.isAccepted, "only who has logged in writes")
         CommandBatch.appendItem(
-            kind, database: database, connection: connection.id.rawValue, version: connection.version, arguments: arguments,
+            kind, database: database, connection: connection.id.rawValue, version: connection.version,
+            user: connection.login.user, arguments: arguments,
             to: group.proposals.gathering)
         itemGathered()
         connection.proposalsInFlight += 1

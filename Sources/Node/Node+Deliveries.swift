@@ -19,6 +19,10 @@ extension Node {
                 answerWaiting(number, deliveries.bytes.view.slice(range.lowerBound, range.count), handover: handover)
             case .claimed(let number, let isItsOwn): claimAnswered(number, isItsOwn)
             case .changedKey, .changedAll: hasChanges = true
+            case .accessChanged:
+                followUsers()
+                for peer in group.raft.peerIDs { group.raft.announceCommit(to: peer) }
+            case .denied(let place): noteDenied(at: place)
             case .log(let level, let range):
                 let text = deliveries.bytes.view.slice(range.lowerBound, range.count).text
                 log(level < 2 ? .debug : level == 2 ? .notice : .warning, "a script says: \(text)")

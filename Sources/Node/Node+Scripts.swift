@@ -23,9 +23,7 @@ extension Node {
             return .taken
         default: break
         }
-        guard let threshold = configuration.busyTime, now.instant - since > threshold, !command.flags.contains(.allowBusy) else {
-            return nil
-        }
+        if !isBusy(since: since, for: command) { return nil }
         statistics.commandCounts[command.index].rejected += 1
         if let transaction = connection.transaction {
             if command.fullName == "exec" {
@@ -40,6 +38,17 @@ extension Node {
         connection.lastCommandAt = now.instant
         replyError(connection, busyError)
         return .taken
+    }
+
+    /// Whether `takeBesideScript` answers a command that stands in no transaction.
+    func isAnsweredBesideScript(_ command: Command) -> Bool {
+        guard group.machine.isSuspended, let since = group.scriptSince else { return false }
+        return ["script|kill", "function|kill", "function|stats"].contains(command.fullName) || isBusy(since: since, for: command)
+    }
+
+    private func isBusy(since: Instant, for command: Command) -> Bool {
+        guard let threshold = configuration.busyTime else { return false }
+        return now.instant - since > threshold && !command.flags.contains(.allowBusy)
     }
 
     private var busyError: String {

@@ -24,6 +24,8 @@ extension Node {
             group.lookAfterAbsentNodes()
             if group.machine.isSuspended { group.allowNextStretch() }
             tellReached()
+            if !access.hasBegun { beginAccess() }
+            wakeLogins()
             var rounds = 0
             repeat {
                 rounds += 1

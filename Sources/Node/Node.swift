@@ -57,6 +57,7 @@ package final class Node {
     var changesBefore: UInt64
     var reached = ReachedMessages()
     var slowLog = SlowLog()
+    var access = NodeAccess()
     var activity = ActivityMonitor()
     @exclusivity(unchecked) var answered = AnsweredCommands()
     var latencies = LatencyMonitor()
@@ -88,6 +89,7 @@ package final class Node {
     /// By `Command.index`.
     let localCommands = LocalCommand.map(CommandTable.standard)
     let dataReplies = DataReply.map(CommandTable.standard)
+    let mayHoldSecrets = Node.secretHolders(CommandTable.standard)
 
     // Peers.
     var peers: [PeerState] = []
@@ -269,6 +271,7 @@ package final class Node {
         case .diskRoom(let free, let fileSystem): noteRoom(free: free, fileSystem: fileSystem)
         case .diskRead(let number, let bytes): diskRead(number, bytes)
         case .asked(let request, let path): asked(request, path)
+        case .usersFile(let connection, let outcome): usersFileDone(connection, outcome)
         case .turnEnded: endTurn()
         case .shutdownRequested: shutdownRequested()
         }
@@ -303,6 +306,7 @@ package final class Node {
         if configuration.timeoutSeconds > 0 && !clients.isEmpty {
             deadline = min(deadline, idleCheckedAt + .milliseconds(1000))
         }
+        deadline = min(deadline, access.lookAt)
         if let expiry = group.expiryProposalAt { deadline = min(deadline, expiry) }
         deadline = min(min(deadline, group.stateFileDeadline), group.absenceDeadline)
         if shutdown?.hasEndedRun != true { deadline = min(deadline, reached.nextNotice) }

@@ -38,6 +38,8 @@ package struct NodeEffects {
     package var clientsMax: Int?
     /// What those are answered who asked with HTTP.
     package var answers: [(request: WebRequestID, response: HTTPResponse)] = []
+    /// ACL LOAD and ACL SAVE.
+    package var usersFiles: [UsersFileJob] = []
     /// For the operator's log.
     package var log: [LogLine] = []
     /// The node has finished an orderly shutdown: the process may end with this exit code.
@@ -59,6 +61,7 @@ package struct NodeEffects {
         reading.removeAll(keepingCapacity: true)
         answers.removeAll(keepingCapacity: true)
         log.removeAll(keepingCapacity: true)
+        if !usersFiles.isEmpty { usersFiles = [] }
         clientsMax = nil
         exit = nil
     }

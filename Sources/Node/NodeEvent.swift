@@ -54,6 +54,8 @@ package enum NodeEvent {
     case diskRead(number: UInt64, ByteView)
     /// Somebody asks for a path with HTTP. `NodeEffects.answers` has the answer, at once or a little later.
     case asked(WebRequestID, path: String)
+    /// One of `NodeEffects.usersFiles` is done.
+    case usersFile(ConnectionID, UsersFileJob.Outcome)
     /// The driver has no more events at hand: batches are closed, effects are complete.
     case turnEnded
     /// The operating system asked the process to end (SIGTERM, SIGINT): hand leadership on, answer what can be answered.

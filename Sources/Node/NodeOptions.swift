@@ -12,6 +12,7 @@ package struct NodeOptions: Sendable {
     package var raft: RaftOptions
     package var log: LogOptions
     package var limits = NodeLimits()
+    package var access = AccessOptions()
     package var stateFiles = StateFileOptions()
     package var server = ServerInformation()
     /// What this build is; only tests say something else.

@@ -6,6 +6,8 @@ struct NodeStatistics {
     var turns: UInt64 = 0
     var connectionsReceived: UInt64 = 0
     var connectionsRejected: UInt64 = 0
+    /// By `Denial.Reason`.
+    var denials: [UInt64] = [0, 0, 0, 0]
     var clientsClosedForOutput: UInt64 = 0
     /// Clients that sent HTTP.
     var foreignRequests: UInt64 = 0
@@ -75,6 +77,7 @@ struct NodeStatistics {
         commandsTaken = 0
         errors = []
         errorReplies = 0
+        denials = [0, 0, 0, 0]
         for index in commandCounts.indices {
             commandCounts[index].calls = 0
             commandCounts[index].rejected = 0

@@ -113,7 +113,7 @@ enum ParameterTable {
             parameter("close-on-oom", .boolean, "no"),
             parameter("cluster-enabled", .immutable, "no"),
             parameter("enable-debug-command", .immutable, "yes"),
-            parameter("protected-mode", .choice(["no"]), "no"),
+            parameter("protected-mode", .boolean, "no", replicated: true),
         ]
     }
 
@@ -128,7 +128,10 @@ enum ParameterTable {
             parameter("pidfile", .immutable, ""),
             parameter("io-threads", .immutable, "1"),
             parameter("maxmemory-clients", .memory(0...0), "0"),
-            parameter("requirepass", .noPassword, ""),
+            parameter("requirepass", .password, "", replicated: true),
+            parameter("aclfile", .immutable, ""),
+            parameter("acllog-max-len", .integer(0...10_000), "128"),
+            parameter("acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels", replicated: true),
         ]
     }
 }

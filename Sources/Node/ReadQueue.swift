@@ -30,6 +30,8 @@ struct ReadQueue {
         var wall = WallTime(microseconds: 0)
         /// Who wants to know whether a read would be served, in place of reads.
         var probe: WebRequestID?
+        /// Connections that wait for the present users (`Node+Logins`).
+        var logins: [ConnectionID] = []
         /// How many are served already.
         var served = 0
 
@@ -126,6 +128,7 @@ struct ReadQueue {
         batch.bytes.removeAll()
         batch.index = nil
         batch.probe = nil
+        if !batch.logins.isEmpty { batch.logins = [] }
         batch.served = 0
         if pool.count < 8 { pool.append(batch) }
     }

@@ -12,8 +12,8 @@ struct ServerConfiguration {
         case memory(ClosedRange<Int64>)
         case boolean
         case choice([String])
-        /// There is none, and the operator has to know.
-        case noPassword
+        /// Kept as its hash.
+        case password
         /// What may wait for clients of each class (`OutputLimits`).
         case outputLimits
         /// Kinds of keyspace events, a letter each.
@@ -30,6 +30,9 @@ struct ServerConfiguration {
         let isReplicated: Bool
         /// Another name for the same value (Redis's old `ziplist` names).
         let alias: String?
+
+        /// What KV.SET-PARAMETER calls it.
+        var nameInLog: String { if case .password = kind { AccessParameters.passwordHash.description } else { name } }
     }
 
     /// Ordered by name.
@@ -46,6 +49,8 @@ struct ServerConfiguration {
     /// A script that takes longer lets other clients' commands be refused; nil: none does.
     private(set) var busyTime: Nanoseconds? = .milliseconds(5_000)
     private(set) var slowLogMax: Int64 = 128
+    /// Entries of ACL LOG.
+    private(set) var denialLogMax = 128
     /// Delays from here on are kept by LATENCY; nil for none.
     private(set) var latencyThreshold: Nanoseconds?
     /// What may wait for clients that listen to channels.
@@ -73,8 +78,9 @@ struct ServerConfiguration {
         parameters[position].kind = .integer(1...Int64(clientsMax))
     }
 
-    /// Why `value` can't be given to the parameter at `position`, or nil. `normalized` is the text to keep.
-    func objection(to value: String, at position: Int, normalized: inout String) -> String? {
+    /// Why a value can't be given to the parameter at `position`, or nil. `normalized` is the text to keep.
+    func objection(to bytes: ByteView, at position: Int, normalized: inout String) -> String? {
+        let value = bytes.text
         normalized = value
         switch parameters[position].kind {
         case .text: return nil
@@ -88,9 +94,9 @@ struct ServerConfiguration {
             normalized = value.lowercased()
             if choices.contains(normalized) { return nil }
             return "argument(s) must be one of the following: \(choices.joined(separator: ", "))"
-        case .noPassword:
-            if value.isEmpty { return nil }
-            return "there are no passwords yet: let nobody but your own programs reach the ports of the nodes"
+        case .password:
+            if !bytes.isEmpty { normalized = String(decoding: Rules.hash(bytes), as: UTF8.self) }
+            return value == Node.redacted ? "that is what CONFIG GET shows in the place of the password" : nil
         case .events:
             // Kept as it was given: what is shown of it leaves a letter out (`KeyspaceEventKinds.text`).
             return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.objection : nil
@@ -120,6 +126,7 @@ struct ServerConfiguration {
             let microseconds = Int64(value) ?? 10_000
             slowTime = microseconds < 0 ? nil : .microseconds(UInt64(min(microseconds, Int64.max / 1000)))
         case "lua-time-limit": busyTime = UInt64(value).flatMap { $0 == 0 ? nil : .milliseconds($0) }
+        case "acllog-max-len": denialLogMax = Int(value) ?? denialLogMax
         case "slowlog-max-len": slowLogMax = Int64(value) ?? slowLogMax
         case "latency-monitor-threshold":
             let milliseconds = Int64(value) ?? 0

@@ -23,6 +23,7 @@ extension Server {
         for (connection, afterOutput) in effects.closeClients { closeClient(connection, afterOutput: afterOutput) }
         for link in effects.closePeers { closePeer(link) }
         for (node, address) in effects.addresses { learn(address, of: node) }
+        for job in effects.usersFiles { carried.append(.usersFile(job.connection, UsersFile.carryOut(job))) }
         for node in effects.dial { dial(node) }
         for (request, response) in effects.answers { answer(request, response) }
         for (connection, enabled) in effects.reading { setReading(connection, enabled) }

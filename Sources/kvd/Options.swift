@@ -168,6 +168,7 @@ extension Options {
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
             stateFileLogBytes, stateRate, diskMode,
             directIO, clientsMax,
+            AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
         ] + SecurityFlags.all,
         action: { Options.checked($0) })
 
@@ -202,6 +203,7 @@ extension Options {
         node.limits.clientsMax = values[clientsMax]
         let security: SecurityOptions
         do { security = try SecurityFlags.options(values, cluster: node.clusterID, node: id) } catch { return .failure(error) }
+        if let problem = AccessFlags.read(values, into: &node.access) { return .failure(problem) }
         var options = Options(
             node: node, dataPath: values[data], clientAddress: values[listen].value, peerAddress: values[peerListen].value,
             webAddress: values[ifGiven: http]?.value,

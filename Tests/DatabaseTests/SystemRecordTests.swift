@@ -53,6 +53,7 @@ import Testing
         clients.run(4, "eval return{1,{2}} 0")
         clients.run(4, "script load return(1)")
         clients.run(4, "kv.set-parameter volatile-channels fast* sentinel-master-names orders")
+        clients.run(4, "acl setuser app on nopass ~a* +@read (+set %W~b*)")
         clients.absent(2, through: 1)
         return clients
     }

@@ -313,7 +313,7 @@ import Testing
         #expect(all.contains("*1\r\n$4\r\nPING\r\n"))
         #expect(all.contains("$4\r\nAUTH\r\n$10\r\n(redacted)\r\n$10\r\n(redacted)\r\n"))
         #expect(all.contains("$11\r\nrequirepass\r\n$10\r\n(redacted)\r\n") && !all.contains("secret"))
-        #expect(call("CONFIG SET requirepass secret", cluster, machine, client).contains("there are no passwords yet"))
+        #expect(call("CONFIG SET requirepass secret", cluster, machine, client) == "+OK\r\n")
         #expect(call("CONFIG SET requirepass ''", cluster, machine, client) == "+OK\r\n")
     }
 

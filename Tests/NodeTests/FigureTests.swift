@@ -140,6 +140,7 @@ import Testing
         log_first_index:0
         state_files_installed:0
         storage_warning:
+        access_warning:
 
         # Stats
         total_connections_received:0
@@ -170,6 +171,10 @@ import Testing
         total_error_replies:0
         total_reads_processed:0
         total_writes_processed:0
+        acl_access_denied_auth:0
+        acl_access_denied_cmd:0
+        acl_access_denied_key:0
+        acl_access_denied_channel:0
 
         # Replication
         role:master

@@ -101,6 +101,8 @@ final class MiniCluster {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
             })
         options.log.segmentBytes = 1 << 18
+        // Tests send a command on a new connection and then stop messages or disks at once. Those of logins turn it on.
+        options.access.confirmsLogins = false
         configure(&options)
         machine.node = try Node(
             options: options, identity: NodeIdentity(clusterID: clusterID, nodeID: machine.id, salt: 7),
@@ -127,10 +129,10 @@ final class MiniCluster {
 
     // MARK: clients
 
-    func connect(_ machine: Machine) -> ConnectionID {
+    func connect(_ machine: Machine, from host: String = "10.9.9.9") -> ConnectionID {
         let id = ConnectionID(nextClient)
         nextClient += 1
-        let opened = NodeEvent.clientOpened(id, address: "10.9.9.9:\(id.rawValue)", local: "127.0.0.1:7000")
+        let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000")
         machine.node?.handle(opened, now: now, into: &machine.effects)
         return id
     }

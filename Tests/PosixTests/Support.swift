@@ -85,6 +85,7 @@ final class EchoHandler: TurnHandler {
         case .asked(let request, let path):
             events.append("asked \(path)")
             effects.answers.append((request, HTTPResponse(.ok, webBody ?? path)))
+        case .usersFile: events.append("users file")
         case .turnEnded:
             turnBytes.removeAll(keepingCapacity: true)
             let wishes = wishes

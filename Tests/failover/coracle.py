@@ -23,10 +23,13 @@ class Coracle(Servers):
 
     def start(self, node):
         peers = ",".join("%d=%s:%d" % (other, *self.hosts.between(node, other, PEERS)) for other in self.nodes if other != node)
+        kvd = os.path.join(self.installed[node], "kvd")
+        # Clients come from other hosts without a password. Earlier releases have no protected mode.
+        knows_it = b"--protected-mode" in subprocess.run([kvd, "--help"], capture_output=True).stdout
         self.spawn(node, node, [
-            os.path.join(self.installed[node], "kvd"), "--id", str(node), "--cluster-id", self.cluster, "--data", os.path.join(self.work, f"node-{node}"),
+            kvd, "--id", str(node), "--cluster-id", self.cluster, "--data", os.path.join(self.work, f"node-{node}"),
             "--listen", "%s:%d" % self.address(node), "--peer-listen", "%s:%d" % self.hosts.address(node, PEERS), "--peers", peers,
-            "--segment-bytes", str(4 << 20)] + self.options(node))
+            "--segment-bytes", str(4 << 20)] + (["--protected-mode", "no"] if knows_it else []) + self.options(node))
 
     def leader(self, other_than=None):
         """The node that leads; with `other_than` the one that has taken over from it."""

@@ -28,6 +28,12 @@ package enum ShapeTable {
             ("hexpiretime", ""),
             ("hpexpiretime", ""), ("hpersist", ""),
         ].map { ($0.0, "Redis has it from 7.4 on, and the usual peer is older (--field-deadlines)") } + [
+            ("acl|deluser", "Redis's own suite tests it"),
+            ("acl|dryrun", "Redis's own suite tests it"),
+            ("acl|getuser", "Redis's own suite tests it"),
+            ("acl|list", "Redis's own suite tests it"),
+            ("acl|setuser", "Redis's own suite tests it"),
+            ("acl|users", "Redis's own suite tests it"),
             ("cl.throttle", "a module's, which the peer does not have"),
             ("cluster|countkeysinslot", "the peer is in no cluster"), ("cluster|getkeysinslot", "the peer is in no cluster"),
             ("xgroup|help", "the text is this store's own"),

@@ -9,9 +9,6 @@ package struct AbsentCommands: Sendable {
     /// All of them.
     package static let all = [
         AbsentCommands(
-            topic: "Access control", names: words("acl"),
-            reason: "not built yet: keep the ports to yourself; AUTH and HELLO AUTH know the user `default`"),
-        AbsentCommands(
             topic: "Redis Cluster",
             names: words(
                 "restore-asking cluster|addslots cluster|addslotsrange cluster|bumpepoch cluster|delslots cluster|delslotsrange "

@@ -49,6 +49,8 @@ extension Simulation {
         var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members)
         result.raft = options.raft
         result.raft.id = machine.id
+        // There are no users here: a connection's first command is proposed in the turn in which it comes.
+        result.access.confirmsLogins = false
         result.log = options.log
         result.limits = options.limits
         result.absentAfter = options.absentAfter

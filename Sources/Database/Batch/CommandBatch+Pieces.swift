@@ -27,13 +27,14 @@ extension CommandBatch {
         ///   - database: 0 to 15.
         ///   - arguments: the same ones, wherever their bytes lie then, are given to `appendPiece`.
         package init(
-            _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, arguments: Arguments
+            _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
+            arguments: Arguments
         ) {
             check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
             self.database = database
             self.connection = connection
             appendItemHeader(
-                kind, database: database, connection: connection, version: version, arguments: arguments, to: header)
+                kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: header)
             total = header.count + arguments.byteCount
             check(total <= assembledBytesMax, "a command is no larger than what is put together again")
         }

@@ -10,6 +10,8 @@ import RESP
 ///       items   UInt8 protocol 3 << 7 | kind << 4 | database, varint connection, varint argument count, varint length of each
 ///               argument, then the arguments' bytes
 ///
+/// The item of another user than `default` begins with UInt8 0x60 | varint `User.id`. There are such users from version 3 of a cluster on.
+///
 /// A large command is several items, one behind the other: the pieces of what its one item would be (`CommandBatch+Pieces`).
 ///
 /// A segment holds proposals of one node's run in its numbering; a node makes them, the leader puts them behind one
@@ -44,6 +46,8 @@ package enum CommandBatch {
 
     /// The bit of an item's first byte that says that its connection speaks protocol 3.
     private static let protocolBit: UInt8 = 0x80
+    /// The byte before the user of an item. No kind has its number.
+    private static let userMark: UInt8 = 0x60
 
     // MARK: writing
 
@@ -77,22 +81,30 @@ package enum CommandBatch {
     ///   - database: 0 to 15, the connection's selected one.
     ///   - connection: the owner's number of the connection; 0 when there is none.
     ///   - version: the protocol that the connection speaks, for replies that are not given at once.
+    ///   - user: the connection's `User.id`.
     package static func appendItem(
-        _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, arguments: Arguments,
+        _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
+        arguments: Arguments,
         to buffer: ByteBuffer
     ) {
         check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
         check(kind.isWhole, "pieces are written by who cuts them")
-        appendItemHeader(kind, database: database, connection: connection, version: version, arguments: arguments, to: buffer)
+        appendItemHeader(
+            kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
         for index in 0..<arguments.count { buffer.append(arguments[index]) }
     }
 
     /// Appends what stands before the arguments' bytes.
     @inline(__always)
     static func appendItemHeader(
-        _ kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, arguments: Arguments, to buffer: ByteBuffer
+        _ kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64, arguments: Arguments,
+        to buffer: ByteBuffer
     ) {
         check(arguments.count > 0 && arguments.count <= argumentsMax, "an item's arguments are within their limit")
+        if user != 0 {
+            buffer.append(byte: userMark)
+            buffer.append(variable: user)
+        }
         buffer.append(byte: (version == .three ? protocolBit : 0) | kind.rawValue << 4 | UInt8(database))
         buffer.append(variable: connection)
         buffer.append(variable: UInt64(arguments.count))
@@ -139,11 +151,21 @@ package enum CommandBatch {
         package var connection: UInt64
         /// What its connection speaks.
         var version: RESPVersion
+        var user: UInt64 = 0
+    }
+
+    /// Reads an item's user, if it names one, and the byte with its kind.
+    @inline(__always)
+    private static func itemStart(_ reader: inout ByteReader) -> (first: UInt8, user: UInt64)? {
+        guard let first = reader.integer(UInt8.self) else { return nil }
+        if first != userMark { return (first, 0) }
+        guard let user = reader.variable(), let next = reader.integer(UInt8.self) else { return nil }
+        return (next, user)
     }
 
     /// Reads an item into `arguments`, whose base must be the reader's view; nil when it does not fit `end`.
     package static func item(_ reader: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
-        guard reader.offset < end, let first = reader.integer(UInt8.self), let kind = ItemKind(rawValue: first >> 4 & 7),
+        guard reader.offset < end, let (first, user) = itemStart(&reader), let kind = ItemKind(rawValue: first >> 4 & 7),
             let connection = reader.variable(), let count = reader.variable(), count > 0, count <= argumentsMax,
             Int(count) <= end - reader.offset
         else { return nil }
@@ -158,13 +180,14 @@ package enum CommandBatch {
         }
         reader.offset = offset
         return Item(
-            kind: kind, database: Int(first & 0xF), connection: connection, version: first & protocolBit == 0 ? .two : .three)
+            kind: kind, database: Int(first & 0xF), connection: connection, version: first & protocolBit == 0 ? .two : .three,
+            user: user)
     }
 
     /// Steps over an item and returns its database and its first argument behind the name, where most commands have their
     /// key; nil at the end, or where there is none.
     package static func skipItem(_ reader: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
-        guard reader.offset < end, let first = reader.integer(UInt8.self), reader.variable() != nil,
+        guard reader.offset < end, let (first, _) = itemStart(&reader), reader.variable() != nil,
             let count = reader.variable(), count > 1, count <= 8
         else { return nil }
         var skipped = 0

@@ -79,7 +79,7 @@ extension Execution {
         record.removeAll()
         WaiterRecord(
             client: item.client, item: item.number, database: database, version: item.version, type: wish.type,
-            needsKey: wish.needsKey, keys: wish.keys, once: onceAtWork
+            needsKey: wish.needsKey, keys: wish.keys, once: onceAtWork, user: item.user
         ).append(to: record)
         RecordedWords.append(count: words.count, to: record)
         for index in 0..<words.count {
@@ -188,13 +188,14 @@ extension Execution {
         waitingWords.removeAll()
         waitingWords.append(record)
         var reader = ByteReader(waitingWords.view)
-        guard WaiterRecord(&reader) != nil, RecordedWords.read(&reader, into: waitingArguments) else {
+        guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: waitingArguments) else {
             check(false, "the record of a waiting command can be read")
             return true
         }
         item = StateMachine.Item(
             kind: .command, owner: waiter.client.owner, incarnation: waiter.client.incarnation, number: waiter.item,
-            connection: waiter.client.connection, database: waiter.database, version: waiter.version)
+            connection: waiter.client.connection, database: waiter.database, version: waiter.version, user: head.user)
+        if checksRights && refuses(waiter) { return true }
         select(waiter.database)
         statistics.waitersTried += 1
         (isTriedAgain, waitsOn) = (true, false)

@@ -44,7 +44,8 @@ final class Waiter {
 /// What a waiting command's record says before its words. Little-endian; part of the format of stored states:
 ///
 ///     client (20 bytes) | UInt64 item | UInt8 database | UInt8 protocol | UInt8 type | UInt8 flags
-///     varint first key | varint keys | with the second flag: UInt64 UInt64 digest, varint length, id of KV.ONCE
+///     varint first key | varint keys | with the third flag: varint user
+///     with the second flag: UInt64 UInt64 digest, varint length, id of KV.ONCE
 ///     varint words | of each: varint length, bytes
 struct WaiterRecord {
     var client: ClientReference
@@ -56,9 +57,12 @@ struct WaiterRecord {
     /// Which of the words are keys.
     var keys: Range<Int>
     var once: OnceID?
+    /// `User.id`.
+    var user: UInt64
 
     private static let needsKeyFlag: UInt8 = 1
     private static let onceFlag: UInt8 = 2
+    private static let userFlag: UInt8 = 4
 
     func append(to buffer: ByteBuffer) {
         client.append(to: buffer)
@@ -66,9 +70,11 @@ struct WaiterRecord {
         buffer.append(byte: UInt8(database))
         buffer.append(byte: version == .three ? 3 : 2)
         buffer.append(byte: type.rawValue)
-        buffer.append(byte: (needsKey ? WaiterRecord.needsKeyFlag : 0) | (once == nil ? 0 : WaiterRecord.onceFlag))
+        let flags = (needsKey ? WaiterRecord.needsKeyFlag : 0) | (once == nil ? 0 : WaiterRecord.onceFlag)
+        buffer.append(byte: user == 0 ? flags : flags | WaiterRecord.userFlag)
         buffer.append(variable: UInt64(keys.lowerBound))
         buffer.append(variable: UInt64(keys.count))
+        if user != 0 { buffer.append(variable: user) }
         guard let once else { return }
         buffer.append(integer: once.digest.high)
         buffer.append(integer: once.digest.low)
@@ -86,6 +92,10 @@ struct WaiterRecord {
         self.init(
             client: client, item: item, database: Int(database), version: version == 3 ? .three : .two, type: type,
             needsKey: flags & WaiterRecord.needsKeyFlag != 0, keys: Int(first)..<Int(first + count))
+        if flags & WaiterRecord.userFlag != 0 {
+            guard let user = reader.variable() else { return nil }
+            self.user = user
+        }
         if flags & WaiterRecord.onceFlag == 0 { return }
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), let length = reader.variable(),
             length <= UInt64(reader.remaining)
@@ -96,7 +106,7 @@ struct WaiterRecord {
 
     init(
         client: ClientReference, item: UInt64, database: Int, version: RESPVersion, type: ValueType, needsKey: Bool,
-        keys: Range<Int>, once: OnceID? = nil
+        keys: Range<Int>, once: OnceID? = nil, user: UInt64 = 0
     ) {
         self.client = client
         self.item = item
@@ -106,6 +116,7 @@ struct WaiterRecord {
         self.needsKey = needsKey
         self.keys = keys
         self.once = once
+        self.user = user
     }
 }
 

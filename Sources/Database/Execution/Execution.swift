@@ -122,6 +122,7 @@ package final class Execution {
     @exclusivity(unchecked) var volatilePatterns: [[UInt8]] = []
     /// By which names clients of Sentinel know the cluster.
     @exclusivity(unchecked) var sentinelNames = SentinelNames.first
+    @exclusivity(unchecked) var access: AccessState
     /// The key of the subscription's record that is looked for.
     let subscriptionName = ByteBuffer(capacity: 64)
     /// The key of the system record that is looked for.
@@ -160,6 +161,7 @@ package final class Execution {
         history = MessageHistory(seed: seed)
         waiters = WaitingLines(seed: seed)
         self.table = table
+        access = AccessState(table)
         watches = WatchTable(seed: seed)
         selected = Unmanaged.passUnretained(keyspaces[0])
         arguments = noArguments.views

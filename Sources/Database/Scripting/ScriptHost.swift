@@ -184,6 +184,7 @@ final class ScriptHost {
             known.note(arguments[0], command, writes: writes)
             return carryOut(command, writes: writes && command.scope(of: arguments) != .read, execution)
         }
+        if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && writes { return ScriptHost.onlyReads }
         let writer = version == .two ? writers.two : writers.three
         switch command.fullName {
@@ -197,6 +198,7 @@ final class ScriptHost {
     }
 
     private func carryOut(_ command: Command, writes: Bool, _ execution: Execution) -> StaticString? {
+        if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if writes {
             if isReadOnly { return ScriptHost.onlyReads }
             hasWritten = true
@@ -303,13 +305,14 @@ final class ScriptHost {
         }
     }
 
-    /// `redis.acl_check_cmd`: there is one user, who may do everything.
+    /// `redis.acl_check_cmd`: whether the script's user may run a command.
     private static func checkPermission(_ call: inout Call) throws(Failure) {
         let host = host(call)
         if let objection = try host.takeWords(&call) { throw .value(try error(objection, call.heap)) }
-        guard case .command = host.execution.table.resolve(host.arguments) else {
+        guard case .command(let command) = host.execution.table.resolve(host.arguments) else {
             throw raised("ERR Invalid command passed to redis.acl_check_cmd()", call.heap)
         }
-        call.push(true)
+        if host.execution.checksRights { try call.charge(30 + host.words.count / 32) }
+        call.push(host.execution.denial(of: command, host.arguments) == nil)
     }
 }

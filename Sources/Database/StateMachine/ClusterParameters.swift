@@ -1,4 +1,5 @@
 import Base
+import RESP
 
 /// The replicated parameters: those of CONFIG SET that change what commands answer. A new one is a line in `all`.
 struct ClusterParameter: Sendable {
@@ -8,6 +9,7 @@ struct ClusterParameter: Sendable {
         var history = HistoryLimits()
         var scripts = ScriptLimits()
         var notified: KeyspaceEventKinds = []
+        var access = AccessParameters()
     }
 
     /// Its name in Redis's configuration, or its own.
@@ -15,6 +17,10 @@ struct ClusterParameter: Sendable {
     let range: ClosedRange<Int64>
     /// Whether it is in every recorded state. What came later is left out where it has its first value: states from before have the same digest.
     var isAlwaysRecorded = false
+    /// What its values 0, 1, … are called; empty for a number.
+    var words: [StaticString] = []
+    /// The cluster's from which on it is there.
+    var version = ClusterVersion.first
     /// Sets the value where there is one, and returns what it is.
     let path: @Sendable (inout Values, Int?) -> Int
 
@@ -38,7 +44,9 @@ struct ClusterParameter: Sendable {
         ]
         + ScriptLimits.parameters.map { name, path, range in
             ClusterParameter(name: name, range: range) { path(&$0.scripts, $1) }
-        } + [notification]
+        } + later
+
+    private static let later = [notification] + AccessParameters.parameters
 
     /// The one that is a number only where it is recorded.
     static let notification = ClusterParameter(
@@ -62,12 +70,20 @@ struct ClusterParameter: Sendable {
         return field
     }
 
+    /// The value that a text stands for.
+    func value(_ text: ByteView) -> Int64? {
+        words.isEmpty ? parseInteger(text) : words.firstIndex { text.equalsIgnoringCase($0) }.map { Int64($0) }
+    }
+
+    func text(_ value: Int) -> String { words.isEmpty ? String(value) : words[value].description }
+
     static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
 }
 
 extension Execution {
     var parameters: ClusterParameter.Values {
-        ClusterParameter.Values(collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified)
+        ClusterParameter.Values(
+            collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters)
     }
 }
 
@@ -81,7 +97,7 @@ extension StateMachine {
                 return execution.volatilePatterns.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
             }
             if name.equalsIgnoringCase(SentinelNames.parameter) { return execution.sentinelNames.joined(separator: " ") }
-            return ClusterParameter.named(name).map { String($0.path(&values, nil)) }
+            return ClusterParameter.named(name).map { $0.text($0.path(&values, nil)) }
         }
     }
 
@@ -136,5 +152,6 @@ extension StateMachine {
         }
         (execution.limits, execution.historyLimits) = (values.collections, values.history)
         (execution.scriptLimits, execution.notified) = (values.scripts, values.notified)
+        execution.access.parameters = values.access
     }
 }

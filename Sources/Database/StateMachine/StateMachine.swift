@@ -20,6 +20,8 @@ package final class StateMachine {
         package var database = 0
         /// What the connection speaks.
         package var version = RESPVersion.two
+        /// The `User.id` of the connection.
+        package var user: UInt64 = 0
 
         /// The client that asked for it.
         package var client: ClientReference {
@@ -208,7 +210,7 @@ package final class StateMachine {
             statistics.itemsExecuted += 1
             return Item(
                 kind: item.kind, owner: segment.owner, incarnation: segment.incarnation, number: number,
-                connection: item.connection, database: item.database, version: item.version)
+                connection: item.connection, database: item.database, version: item.version, user: item.user)
         }
     }
 
@@ -254,7 +256,7 @@ package final class StateMachine {
         execution.handover = 0
         switch execution.item.kind {
         case .command: executeCommand(reply)
-        case .notice: takeNotice()
+        case .notice: takeNotice(reply)
         case .transaction:
             self.host = host
             executeTransaction(reply)
@@ -323,8 +325,11 @@ package final class StateMachine {
     ///   - arguments: fit the command (`CommandTable.resolve` said so).
     ///   - readTime: this node's time, for remaining lifetimes alone: whether a key is there, the log decides.
     ///   - random: a seed for commands that choose at random.
+    ///   - user: whose rights count (`User.id`).
+    ///   - connection: who asks, for `Deliveries.denials`.
     package func read(
-        _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter
+        _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
+        user: UInt64 = 0, connection: UInt64 = 0
     ) {
         check(open == nil && !execution.isSuspended, "nobody reads in the middle of an entry")
         check(command.scope(of: arguments) == .read && command.body != nil, "only commands of scope read are read")
@@ -332,6 +337,8 @@ package final class StateMachine {
         execution.observedTime = max(time, readTime)
         execution.random = RandomGenerator(seed: random)
         execution.isRead = true
+        execution.item.user = user
+        execution.item.connection = connection
         if !execution.notified.isEmpty { execution.events.removeAll() }
         execution.mayWait = false
         run(Unmanaged.passUnretained(command), arguments: arguments, database: database, reply: reply)
@@ -341,6 +348,7 @@ package final class StateMachine {
     @inline(__always)
     private func run(_ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter) {
         check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
+        if execution.checksRights, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
         // Not counted, so what stands there from the command before may be gone: it is written over and never looked at.
         execution.arguments = arguments.views
         execution.reply = reply

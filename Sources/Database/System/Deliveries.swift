@@ -23,6 +23,10 @@ package final class Deliveries {
         case changedKey(Range<Int>, by: UInt64?)
         /// All keys of a database have.
         case changedAll
+        /// Users have changed, or a parameter of access control.
+        case accessChanged
+        /// A client lacked a right: a place in `denials`.
+        case denied(Int)
     }
 
     /// Whether the audience shows to somebody what scripts call.
@@ -34,6 +38,8 @@ package final class Deliveries {
     /// What they refer to.
     package let bytes = ByteBuffer()
     @exclusivity(unchecked) package private(set) var connections: [UInt64] = []
+    @exclusivity(unchecked) package private(set) var denials:
+        [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
     /// Other nodes whose clients are told something: the leader lets them know at once that the entry is committed.
     @exclusivity(unchecked) package private(set) var awaitedBy: [NodeID] = []
     /// Nodes with clients that keep copies of what they read, as far as this node has heard of it: they await every entry. Not replicated.
@@ -135,11 +141,25 @@ package final class Deliveries {
         list.append(.changedAll)
     }
 
+    /// Tells that users have changed: once for several changes that follow each other.
+    func accessChanged() {
+        if case .accessChanged = list.last { return }
+        if audience != nil { list.append(.accessChanged) }
+    }
+
+    /// Tells that a client of the audience lacked a right. Of a script that tries again and again, the first times.
+    func denied(_ denial: Denial, _ command: Command, _ context: Denial.Context, to connection: UInt64) {
+        if audience == nil || denials.count >= 1024 { return }
+        list.append(.denied(denials.count))
+        denials.append((denial, command, context, connection))
+    }
+
     /// Forgets what was drained.
     package func removeAll() {
         list.removeAll(keepingCapacity: true)
         bytes.removeAll()
         connections.removeAll(keepingCapacity: true)
+        if !denials.isEmpty { denials = [] }
     }
 
     /// Forgets who awaits the entries that are applied.

@@ -1,4 +1,5 @@
 import Base
+import RESP
 
 /// What a node tells the state machine by itself, as an item of the log that no client waits for. Raw values are part of the format of log
 /// entries; the item's first argument is this byte, the others depend on it.
@@ -34,19 +35,25 @@ package enum Notice: UInt8, Sendable {
     case scriptGoesOn = 80
     /// A script that has written nothing ends where it stands: the index of its entry, its number there.
     case scriptEnds = 81
-    /// All members run releases that know this version of the cluster: it counts from here on.
+    /// All members run releases that know this version of the cluster: it counts from here on. From version 3 on a second number, 1, says
+    /// that the cluster is new and begins in protected mode.
     case clusterVersion = 96
     /// A node was removed from the cluster long enough ago: none of its clients is there any more.
     case nodeRemoved = 97
+    /// The users that the sender was started with (`Users.text`). They count where none was ever set. From version 3 on, as the next one.
+    case firstUsers = 112
+    /// ACL LOAD: these users take the place of all. The one notice that a client waits for.
+    case usersLoaded = 113
 }
 
 extension StateMachine {
     /// Carries out the notice that `nextItem` found. One that is malformed, or that this release does not know, does nothing on any node.
-    func takeNotice() {
+    func takeNotice(_ reply: ReplyWriter) {
         let item = execution.item
         guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]) else { return }
         if notice == .keysMissed { return takeMissedKeys() }
         if notice == .listenerNamed { return takeListenerName() }
+        if notice == .firstUsers || notice == .usersLoaded { return takeUsers(areFirst: notice == .firstUsers, reply) }
         var numbers: [UInt64] = []
         for index in 1..<arguments.count {
             if arguments[index].count != 8 { return }
@@ -76,11 +83,14 @@ extension StateMachine {
         case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
             runsOver(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
+        case .clusterVersion where numbers.count == 2 && clusterVersion < .third:
+            raiseVersion(to: numbers[0])
+            execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
         case .runEnds: runsOver(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
         // Orders were looked for before this entry's turn came.
         case .scriptGoesOn, .scriptEnds: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,
-            .listenersReached, .nodeRemoved, .clusterVersion:
+            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded:
             return
         }
     }

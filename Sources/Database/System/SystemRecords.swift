@@ -28,6 +28,8 @@ enum SystemRecordKind: UInt8, CaseIterable {
     case volatileChannels = 12
     /// By which names clients of Sentinel know the cluster.
     case sentinelNames = 13
+    /// A user with its rules.
+    case user = 14
 }
 
 /// System records: what the state machine keeps besides the data of users, such as waiting commands and subscriptions.

@@ -63,6 +63,7 @@ enum SystemTables {
         OnceRecords.self,
         ScriptRecords.self,
         SentinelNameRecords.self,
+        UserRecords.self,
     ]
 
     /// The table of a kind.

@@ -57,7 +57,7 @@ enum ClusterCommands {
                     complexity: "O(N) for N nodes", summary: "Begins a snapshot of all nodes; returns its id."),
             ]),
         CommandDefinition(
-            "kv.status", arity: 1, [.loading, .stale, .fast], group: .coracle, since: "0.1.0", complexity: "O(1)",
+            "kv.status", arity: 1, [.loading, .stale, .fast], [.dangerous], group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Returns the state of the node and its group."),
         CommandDefinition(
             "kv.transfer-leader", "[node:i]",

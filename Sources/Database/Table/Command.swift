@@ -89,6 +89,7 @@ package final class Command: Sendable {
     package let arity: Int
     package let flags: CommandFlags
     package let categories: CommandCategories
+    package let access: CommandAccess
     /// Where it is carried out; `scope(of:)` where that depends on its arguments.
     package let scope: CommandScope
     private let isConditional: Bool
@@ -112,6 +113,7 @@ package final class Command: Sendable {
         arity = definition.arity
         flags = Command.flags(definition)
         categories = Command.categories(definition)
+        access = CommandAccess(fullName)
         scope = definition.scope
         isConditional = !definition.readsWithout.isEmpty
         body = definition.body

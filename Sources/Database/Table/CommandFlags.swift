@@ -82,7 +82,7 @@ package struct CommandCategories: OptionSet, Sendable {
     package static let scripting = CommandCategories(rawValue: 1 << 20)
 
     /// The names, in the order in which Redis replies them.
-    static let names: [(CommandCategories, StaticString)] = [
+    package static let names: [(CommandCategories, StaticString)] = [
         (.keyspace, "keyspace"), (.read, "read"), (.write, "write"), (.set, "set"), (.sortedSet, "sortedset"), (.list, "list"),
         (.hash, "hash"), (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
         (.stream, "stream"), (.pubsub, "pubsub"), (.admin, "admin"), (.fast, "fast"), (.slow, "slow"),

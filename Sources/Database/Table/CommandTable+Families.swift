@@ -23,5 +23,6 @@ extension CommandTable {
         ClusterCommands.definitions,
         RedisClusterCommands.definitions,
         SentinelCommands.definitions,
+        AccessCommands.definitions,
     ]
 }

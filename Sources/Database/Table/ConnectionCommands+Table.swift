@@ -80,7 +80,7 @@ enum ConnectionCommands {
         CommandDefinition(
             "auth", "[username] password",
             arity: -2, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "1.0.0", complexity: "O(1)", summary: "Authenticates the connection; the one user, default, needs no password."
+            since: "1.0.0", complexity: "O(1)", summary: "Logs the connection in as a user; without a name as default."
         ),
         CommandDefinition(
             "echo", "message",

@@ -48,6 +48,7 @@ extension Execution {
         }
         var digest = Array(inner.fullName.utf8).withView { Digest($0, seed: seed) }
         digest.append(UInt64(database))
+        appendUser(to: &digest)
         for index in inner.words..<words.count { digest.append(Digest(words[index], seed: seed)) }
         if repeatReply(of: id, digest, reply) { return }
         let outer = reply

@@ -26,6 +26,7 @@ extension StateMachine {
         var digest = Digest()
         if let id = item.id {
             digest.append(UInt64(execution.item.database))
+            execution.appendUser(to: &digest)
             for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
             // Not the flags: whoever sends it again need not watch anything.
             digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
@@ -77,6 +78,7 @@ extension StateMachine {
             execution.table.replyError(resolution, innerArguments, reply)
             return reply
         }
+        if execution.checksRights, execution.refuses(command, innerArguments, .multi, reply) { return reply }
         if execution.isOnceAtWork && command.isNodesOwn {
             reply.error(Execution.notTheSame)
         } else if command.body != nil {

@@ -84,6 +84,13 @@ enum LocalCommand: String, CaseIterable {
     case moduleLoadWithParameters = "module|loadex"
     case moduleUnload = "module|unload"
     case moduleHelp = "module|help"
+    case aclCategories = "acl|cat"
+    case aclGeneratePassword = "acl|genpass"
+    case aclHelp = "acl|help"
+    case aclLoad = "acl|load"
+    case aclLog = "acl|log"
+    case aclSave = "acl|save"
+    case aclWhoAmI = "acl|whoami"
     case memberAdd = "kv.member|add"
     case memberHelp = "kv.member|help"
     case memberList = "kv.member|list"
@@ -124,6 +131,8 @@ extension Node {
         case .echo: connection.writer.bulk(arguments[1])
         case .select: select(connection)
         case .auth: authenticate(connection)
+        case .aclCategories, .aclGeneratePassword, .aclHelp, .aclLoad, .aclLog, .aclSave, .aclWhoAmI:
+            runAccessCommand(local, connection)
         case .hello: hello(connection)
         case .reset: reset(connection)
         case .quit: quit(connection)

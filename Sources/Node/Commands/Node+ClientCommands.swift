@@ -63,6 +63,7 @@ extension Node {
         let age = (now.instant - connection.openedAt).rawValue / 1_000_000_000
         let idle = (now.instant - connection.lastCommandAt).rawValue / 1_000_000_000
         let name = String(decoding: connection.name, as: UTF8.self)
+        let user = String(decoding: userName(of: connection), as: UTF8.self)
         let listening = listening(connection)
         let watched = group.machine.execution.watchedKeys(of: reference(to: connection))
         let marks =
@@ -76,7 +77,7 @@ extension Node {
             + " multi=\(connection.transaction?.commands ?? -1) watch=\(watched ?? 0) qbuf=\(connection.input.count) qbuf-free=0"
             + " argv-mem=0 multi-mem=\(connection.transaction?.bytes.count ?? 0) rbs=0 rbp=0 obl=0 oll=0"
             + " omem=\(connection.output.count) tot-mem=\(connection.input.capacity + connection.output.capacity) events=r"
-            + " cmd=\(connection.lastCommandName) user=default redir=\(redirection(of: connection)) resp=\(connection.version == .three ? 3 : 2)"
+            + " cmd=\(connection.lastCommandName) user=\(user) redir=\(redirection(of: connection)) resp=\(connection.version == .three ? 3 : 2)"
             + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
             + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
     }
@@ -126,9 +127,13 @@ extension Node {
         }
         var filter = KillFilter()
         if let objection = filter.read(arguments) { return replyError(connection, objection) }
+        if let name = filter.user, group.machine.users[name: name] == nil {
+            return replyError(connection, "ERR No such user '\(String(decoding: name, as: UTF8.self))'")
+        }
         var killed = 0
         for victim in clients.values.sorted(by: { $0.id < $1.id }) where !victim.isClosing {
             if filter.skipsCaller && victim === connection { continue }
+            if let name = filter.user, name != userName(of: victim) { continue }
             if !filter.matches(victim) || filter.type.map({ $0 != type(of: victim) }) ?? false { continue }
             kill(victim, by: connection)
             killed += 1
@@ -170,6 +175,7 @@ private struct KillFilter {
     var address: String?
     var localAddress: String?
     var type: ClientType?
+    var user: [UInt8]?
     var skipsCaller = true
 
     /// Reads the options from argument 2 on; returns the error to reply, or nil.
@@ -189,7 +195,7 @@ private struct KillFilter {
                 guard let type = ClientType(value) else { return "ERR Unknown client type '\(value.text)'" }
                 self.type = type
             } else if option.equalsIgnoringCase("user") {
-                if !value.equals(ByteView("default")) { return "ERR No such user '\(value.text)'" }
+                user = value.array
             } else if option.equalsIgnoringCase("skipme") {
                 if value.equalsIgnoringCase("yes") {
                     skipsCaller = true

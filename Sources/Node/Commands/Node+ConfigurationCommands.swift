@@ -37,9 +37,13 @@ extension Node {
     /// The parameters with the replicated ones as the state machine has them.
     private var currentParameters: [ServerConfiguration.Parameter] {
         configuration.parameters.map { parameter in
-            guard parameter.isReplicated, let value = group.machine.parameter(parameter.name) else { return parameter }
             var current = parameter
-            current.value = value
+            switch parameter.name {
+            case "requirepass": current.value = knownUsers.standard.needsPassword ? Node.redacted : ""
+            case "protected-mode": current.value = isProtected ? "yes" : "no"
+            case "aclfile": current.value = options.access.filePath ?? ""
+            default: if parameter.isReplicated, let value = group.machine.parameter(parameter.name) { current.value = value }
+            }
             return current
         }
     }
@@ -59,8 +63,16 @@ extension Node {
                     connection, "ERR CONFIG SET failed (possibly related to argument '\(name)') - duplicate parameter")
             }
             var normalized = ""
-            if let objection = configuration.objection(to: arguments[index + 1].text, at: position, normalized: &normalized) {
+            if let objection = configuration.objection(to: arguments[index + 1], at: position, normalized: &normalized) {
                 return replyError(connection, "ERR CONFIG SET failed (possibly related to argument '\(name)') - \(objection)")
+            }
+            if configuration.parameters[position].name == "protected-mode", let own = options.access.protectedMode,
+                own != (normalized == "yes")
+            {
+                return replyError(
+                    connection,
+                    "ERR CONFIG SET failed (possibly related to argument '\(name)') - this node was started with --protected-mode"
+                )
             }
             changes.append((position, normalized))
         }
@@ -69,7 +81,7 @@ extension Node {
         for client in clients.values { client.parser.limits = configuration.requestLimits }
         let replicated = changes.filter { configuration.parameters[$0.position].isReplicated }
         if replicated.isEmpty { return connection.writer.ok() }
-        proposeParameters(replicated.map { (configuration.parameters[$0.position].name, $0.value) }, connection)
+        proposeParameters(replicated.map { (configuration.parameters[$0.position].nameInLog, $0.value) }, connection)
     }
 
     private func proposeParameters(_ parameters: [(name: String, value: String)], _ connection: ClientConnection) {

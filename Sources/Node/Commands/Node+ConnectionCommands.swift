@@ -39,7 +39,6 @@ extension Node {
             let option = arguments[next]
             let more = arguments.count - 1 - next
             if option.equalsIgnoringCase("auth") && more >= 2 {
-                if !acceptsPassword(user: arguments[next + 1]) { return replyError(connection, Node.wrongPassword) }
                 next += 3
             } else if option.equalsIgnoringCase("setname") && more >= 1 {
                 name = arguments[next + 1]
@@ -49,6 +48,7 @@ extension Node {
                 return replyError(connection, "ERR Syntax error in HELLO option '\(option.text)'")
             }
         }
+        if !greet(connection) { return }
         connection.version = version
         if let name { connection.name = name.array }
         tellName(connection)
@@ -70,28 +70,12 @@ extension Node {
         writer.array(0)
     }
 
-    /// There are no users but `default`, which needs no password: any password is right for it, as in Redis.
-    private func acceptsPassword(user: ByteView) -> Bool { user.equals(ByteView("default")) }
-    static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
-
-    /// AUTH [username] password.
-    func authenticate(_ connection: ClientConnection) {
-        if arguments.count > 3 { return replyError(connection, "ERR syntax error") }
-        if arguments.count == 2 {
-            return replyError(
-                connection,
-                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
-            )
-        }
-        if !acceptsPassword(user: arguments[1]) { return replyError(connection, Node.wrongPassword) }
-        connection.writer.ok()
-    }
-
     func reset(_ connection: ClientConnection) {
         stopMonitoring(connection)
         forgetInState(connection)
         stopWatching(connection)
         stopTracking(connection)
+        logOut(connection)
         connection.version = .two
         connection.database = 0
         connection.name = []

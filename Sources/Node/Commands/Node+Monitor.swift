@@ -25,7 +25,7 @@ extension Node {
         // The flag is for commands that are shown at another time than others; here scripts are shown when they come, like everything.
         if command.flags.contains(.skipMonitor) && !command.categories.contains(.scripting) { return }
         let line = monitorLine(connection.database, connection.address)
-        let secrets = secretArguments(command.index, arguments)
+        let secrets = Set(secretArguments(command.index, arguments))
         for index in 0..<arguments.count {
             line.append(shown: secrets.contains(index) ? ByteView("(redacted)") : arguments[index])
         }
@@ -71,23 +71,5 @@ extension Node {
         monitor.isClosing = true
         monitor.output.removeAll()
         effects.closeClients.append((monitor.id, afterOutput: false))
-    }
-
-    /// Indices of the arguments that are names and passwords of users, in their order. They are shown and kept nowhere.
-    func secretArguments(_ index: Int, _ arguments: Arguments) -> [Int] {
-        switch localCommands[index] {
-        case .auth: return Array(1..<arguments.count)
-        case .hello:
-            for index in 2..<max(2, arguments.count) where arguments[index].equalsIgnoringCase("auth") {
-                return [index + 1, index + 2].filter { $0 < arguments.count }
-            }
-            return []
-        case .configSet:
-            let names: [StaticString] = ["requirepass", "masterauth", "masteruser"]
-            return stride(from: 3, to: arguments.count, by: 2).filter { index in
-                names.contains { arguments[index - 1].equalsIgnoringCase($0) }
-            }
-        default: return []
-        }
     }
 }

@@ -72,6 +72,7 @@ extension Group {
         expiryEntry = nil
         while let oldest = proposedAt.first, oldest.index <= machine.appliedIndex { _ = proposedAt.popFirst() }
         closeUnknown()
+        node.followUsers()
         node.sendMissed(after: old.changes)
         noteOwnProgress()
     }

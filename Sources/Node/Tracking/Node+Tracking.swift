@@ -82,7 +82,7 @@ extension Node {
             case .changedKey(let range, let waiter):
                 keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? changer)
             case .changedAll: invalidateAll()
-            case .reply, .claimed, .message, .log, .called: break
+            case .reply, .claimed, .message, .log, .called, .accessChanged, .denied: break
             }
         }
         for read in reads { read.key.withView { noteKeyRead($0, read.client) } }

@@ -114,6 +114,10 @@ extension Node {
                     connection, transaction,
                     "ERR in a transaction one CONFIG SET sets parameters of the cluster or of the node, not both")
             }
+            if mayHoldSecrets[command.index] && queuesPassword() {
+                return refuseQueued(
+                    connection, transaction, "ERR Command not allowed inside a transaction: its password would be in the log")
+            }
             if repliesWithData(command) { transaction.expect(bytes: expectedReply(arguments, connection.database)) }
             transaction.append(arguments, command, changesNoData: group.machine.changesNoData(command, arguments))
             if mayGrow(command) { transaction.mayGrow = true }
@@ -159,10 +163,10 @@ extension Node {
         for index in stride(from: 2, to: arguments.count - 1, by: 2) {
             var value = ""
             guard let position = configuration.position(arguments[index].text),
-                configuration.objection(to: arguments[index + 1].text, at: position, normalized: &value) == nil
+                configuration.objection(to: arguments[index + 1], at: position, normalized: &value) == nil
             else { return true }
             if configuration.parameters[position].isReplicated {
-                words += [Array(configuration.parameters[position].name.utf8), Array(value.utf8)]
+                words += [Array(configuration.parameters[position].nameInLog.utf8), Array(value.utf8)]
             } else {
                 own += 1
             }
@@ -267,7 +271,7 @@ extension LocalCommand {
     /// Whether the node owes the reply for a while, which nothing within a transaction can wait for.
     fileprivate var answersLater: Bool {
         switch self {
-        case .debugSleep, .debugReload, .save, .shutdown, .snapshotFetch: true
+        case .debugSleep, .debugReload, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
         default: false
         }
     }

@@ -20,6 +20,7 @@ package enum StatusText {
             }
             if !node.reason.isEmpty { text += Colour.faint.paint("      \(printable(node.reason))") + "\n" }
             if let warning = node.text("warning") { text += Colour.red.paint("      \(printable(warning))") + "\n" }
+            if let warning = node.text("access-warning") { text += Colour.yellow.paint("      \(printable(warning))") + "\n" }
         }
         return text
     }

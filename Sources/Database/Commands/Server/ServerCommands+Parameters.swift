@@ -9,6 +9,7 @@ extension ServerCommands {
         var values = execution.parameters
         var volatileChannels: ByteView?
         var sentinelNames: ByteView?
+        var passwordHash: ByteView?
         for index in stride(from: 1, to: arguments.count, by: 2) {
             let (name, text) = (arguments[index], arguments[index + 1])
             if name.equalsIgnoringCase(ClusterParameter.notification.name) {
@@ -21,8 +22,13 @@ extension ServerCommands {
             } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(SentinelNames.parameter) {
                 if SentinelNames.names(text) == nil { return execution.reply.error(text: "ERR \(SentinelNames.objection)") }
                 sentinelNames = text
-            } else if let parameter = ClusterParameter.named(name) {
-                guard let value = parseInteger(text), parameter.range.contains(value) else {
+            } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(AccessParameters.passwordHash) {
+                if !text.isEmpty && !Rules.isHash(text.array) {
+                    return execution.reply.error(text: "ERR \(RuleError.badHash.rawValue)")
+                }
+                passwordHash = text
+            } else if let parameter = ClusterParameter.named(name), parameter.version <= execution.clusterVersion {
+                guard let value = parameter.value(text), parameter.range.contains(value) else {
                     return execution.reply.error("ERR value is not an integer or out of range")
                 }
                 _ = parameter.path(&values, Int(value))
@@ -34,6 +40,9 @@ extension ServerCommands {
             return execution.reply.error(text: objection)
         }
         if let sentinelNames { execution.setSentinelNames(sentinelNames) }
+        if let passwordHash { execution.requirePassword(passwordHash) }
+        if execution.access.parameters != values.access { execution.deliveries.accessChanged() }
+        execution.access.parameters = values.access
         execution.limits = values.collections
         execution.notified = values.notified
         execution.setHistoryLimits(values.history)

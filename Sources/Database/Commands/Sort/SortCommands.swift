@@ -21,6 +21,13 @@ extension SortCommands {
         /// A BY without a star: no sorting.
         var keepsOrder = false
         var gets: [SortPattern] = []
+        var mayReadOtherKeys = false
+
+        /// Whether the user may use an option that reads other keys; if not, the error is replied.
+        mutating func readsOtherKeys(by option: StaticString, _ execution: Execution) -> Bool {
+            if !mayReadOtherKeys { mayReadOtherKeys = !execution.refusesSortOption(option) }
+            return mayReadOtherKeys
+        }
     }
 
     /// Values that one SORT returns at most.
@@ -51,9 +58,14 @@ extension SortCommands {
                 index += 1
             } else if left >= 1, word.equalsIgnoringCase("by") {
                 options.by = arguments[index + 1]
-                if !SortPattern.hasStar(arguments[index + 1]) { options.keepsOrder = true }
+                if !SortPattern.hasStar(arguments[index + 1]) {
+                    options.keepsOrder = true
+                } else if !options.readsOtherKeys(by: "BY", execution) {
+                    return nil
+                }
                 index += 1
             } else if left >= 1, word.equalsIgnoringCase("get") {
+                if !options.readsOtherKeys(by: "GET", execution) { return nil }
                 options.gets.append(SortPattern(arguments[index + 1]))
                 index += 1
             } else {

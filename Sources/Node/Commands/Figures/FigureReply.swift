@@ -18,7 +18,7 @@ struct FigureReply: Sendable {
         "applied-index": "raft_applied_index", "last-index": "raft_last_index", "durable-index": "raft_durable_index",
         "log-bytes": "log_bytes", "connected-clients": "connected_clients", "keys": "keys", "used-memory": "used_memory",
         "uptime-seconds": "uptime_in_seconds", "proposals-waiting-bytes": "proposals_waiting_bytes", "standing": "standing",
-        "standing-reason": "standing_reason", "peer-*": "peer", "warning": "storage_warning",
+        "standing-reason": "standing_reason", "peer-*": "peer", "warning": "storage_warning", "access-warning": "access_warning",
     ])
 
     static let memory = FigureReply([

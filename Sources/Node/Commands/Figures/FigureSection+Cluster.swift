@@ -54,6 +54,9 @@ extension FigureSection {
             .text("storage_warning", "what is wrong with the node's files or its clock; empty when all is well") {
                 $0.node.storageWarning
             },
+            .text("access_warning", "says so when anybody on the network is let in without a password; else empty") {
+                $0.node.accessWarning
+            },
         ])
 
     static let replication = FigureSection(

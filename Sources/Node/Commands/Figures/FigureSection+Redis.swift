@@ -100,7 +100,7 @@ extension FigureSection {
             .number("instantaneous_output_kbps", .gauge, "KiB to clients and other nodes a second, lately") {
                 .decimal($0.rates.bytesOut * 100 / 1024, digits: 2)
             },
-            .counter("rejected_connections", "connections that were refused, as there were `maxclients`") {
+            .counter("rejected_connections", "connections that were refused, as there were `maxclients` or by protected mode") {
                 $0.statistics.connectionsRejected
             },
             .counter("expired_keys", "keys that were removed when their time was over") {
@@ -128,6 +128,18 @@ extension FigureSection {
             .counter("total_error_replies", "errors that clients were answered with") { $0.statistics.errorReplies },
             .counter("total_reads_processed", "reads from sockets") { $0.driver.reads },
             .counter("total_writes_processed", "writes to sockets") { $0.driver.writes },
+            .counter("acl_access_denied_auth", "logins with a wrong name or password") {
+                $0.statistics.denials[Denial.Reason.auth.rawValue]
+            },
+            .counter("acl_access_denied_cmd", "commands that their user may not run") {
+                $0.statistics.denials[Denial.Reason.command.rawValue]
+            },
+            .counter("acl_access_denied_key", "commands that were refused for a key") {
+                $0.statistics.denials[Denial.Reason.key.rawValue]
+            },
+            .counter("acl_access_denied_channel", "commands that were refused for a channel") {
+                $0.statistics.denials[Denial.Reason.channel.rawValue]
+            },
         ])
 
     static let cpu = FigureSection(

@@ -1,0 +1,77 @@
+import Base
+import RESP
+
+/// The parameters of access control that are the cluster's.
+package struct AccessParameters: Equatable, Sendable {
+    /// `protected-mode`. Off in clusters that began before there was one.
+    package var isProtected = false
+    /// `acl-pubsub-default` is `allchannels`.
+    package var grantsChannels = false
+
+    /// What KV.SET-PARAMETER has for `requirepass`: the password's `Rules.hash`, or nothing.
+    package static let passwordHash: StaticString = "requirepass-hash"
+
+    static let parameters = [
+        ClusterParameter(name: "protected-mode", range: 0...1, words: ["no", "yes"], version: .third) { values, value in
+            if let value { values.access.isProtected = value == 1 }
+            return values.access.isProtected ? 1 : 0
+        },
+        ClusterParameter(name: "acl-pubsub-default", range: 0...1, words: ["resetchannels", "allchannels"], version: .third) {
+            values, value in
+            if let value { values.access.grantsChannels = value == 1 }
+            return values.access.grantsChannels ? 1 : 0
+        },
+    ]
+}
+
+/// What the state machine knows of access control.
+struct AccessState {
+    var users: Users
+    var parameters = AccessParameters()
+    /// `users.standard.isRestricted`, which every command asks for.
+    private(set) var restrictsDefault = false
+
+    init(_ table: CommandTable) { users = Users(table: table) }
+
+    mutating func insert(_ user: User) {
+        users.insert(user)
+        users.wereSet = true
+        restrictsDefault = users.standard.isRestricted
+    }
+}
+
+extension StateMachine {
+    /// The users after what was applied.
+    package var users: Users { execution.access.users }
+
+    package var accessParameters: AccessParameters { execution.access.parameters }
+
+    /// Whether nothing has happened yet: the cluster is new, or this node has not heard of its history.
+    package var isBlank: Bool { clusterVersion == .first && execution.changes == 0 }
+
+    /// Whether a user may listen to all that a client listens to.
+    package func allows(_ user: User, subscriptionsOf client: ClientReference) -> Bool {
+        TopicKind.allCases.allSatisfy { kind in
+            execution.subscriptions.names(of: client, kind).allSatisfy { name in
+                name.withView { name in user.rules.selectors.contains { $0.allows(channel: name, isPattern: kind == .pattern) } }
+            }
+        }
+    }
+
+    /// `Notice.firstUsers` and `Notice.usersLoaded`: the users of a text take the place of all.
+    func takeUsers(areFirst: Bool, _ reply: ReplyWriter) {
+        guard arguments.count == 2, let load = table.find("acl", "load") else {
+            return reply.error("ERR users can be set when all nodes run a release that has them")
+        }
+        if areFirst && users.wereSet { return }
+        if !areFirst && execution.refuses(load, arguments, .toplevel, reply) { return }
+        do {
+            let loaded = try Users(text: arguments[1], path: "users", table: table)
+            for user in users.all where user.id != 0 { execution.removeUser(user.name) }
+            for user in loaded.all { execution.keep(execution.user(user.name, with: user.rules)) }
+            reply.ok()
+        } catch {
+            reply.error(text: "ERR \(error)")
+        }
+    }
+}

@@ -1,0 +1,112 @@
+import Base
+
+/// Why a rule of ACL SETUSER can't be applied, as Redis words it where Redis has it.
+enum RuleError: String, Error {
+    case syntax = "Syntax error"
+    case unknownName = "Unknown command or category name in ACL"
+    case keyBehindAll =
+        "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns"
+    case channelBehindAll =
+        "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels"
+    case noSuchPassword = "The password you are trying to remove from the user does not exist"
+    case badHash = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
+    case argumentOfSubcommand = "Allowing first-arg of a subcommand is not supported"
+    case tooMany = "A user has at most 64 passwords and 64 selectors, and a selector at most 1024 rules"
+}
+
+/// Why users can't be changed as it was asked for. The text has no error code.
+package struct AccessError: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}
+
+/// The words that describe a user.
+package enum Rules {
+    /// What the meaning of rules depends on.
+    struct Context {
+        let table: CommandTable
+        /// `acl-pubsub-default` is `allchannels`.
+        var grantsChannels = false
+    }
+
+    /// Bytes of the rules of one user, and of one ACL SETUSER.
+    static let bytesMax = 64 << 10
+
+    /// A password as it is kept: its SHA-256 in hexadecimal digits.
+    package static func hash(_ password: ByteView) -> [UInt8] { digits(SHA256.hash(password)) }
+
+    /// Bytes in hexadecimal digits.
+    package static func digits(_ bytes: [UInt8]) -> [UInt8] {
+        let digits = ByteView("0123456789abcdef")
+        return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
+    }
+
+    static func isHash(_ text: [UInt8]) -> Bool {
+        text.count == 2 * SHA256.byteCount && text.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    }
+
+    /// Whether a byte may stand in no name and no pattern.
+    static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0D).contains(byte) }
+
+    static func checkName(_ name: [UInt8]) throws(AccessError) {
+        if name.contains(where: isSeparator) { throw AccessError("Usernames can't contain spaces or null characters") }
+        if name.isEmpty || name.count > 256 { throw AccessError("A username has 1 to 256 bytes") }
+    }
+
+    /// Makes one rule of the words of each selector.
+    static func grouped(_ words: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
+        var rules: [[UInt8]] = []
+        var opening: [UInt8]?
+        for word in words {
+            if opening == nil {
+                rules.append(word)
+                if word.first == UInt8(ascii: "(") { opening = word }
+            } else {
+                rules[rules.count - 1] += [0x20] + word
+            }
+            if word.last == UInt8(ascii: ")") { opening = nil }
+        }
+        if let opening { throw AccessError("Unmatched parenthesis in acl selector starting at '\(opening.text)'.") }
+        return rules
+    }
+
+    static func checkSize(_ rules: [[UInt8]]) throws(AccessError) {
+        if rules.reduce(0, { $0 + $1.count + 1 }) > bytesMax {
+            throw AccessError("The rules of a user have at most \(bytesMax) bytes")
+        }
+    }
+
+    static func failure(_ error: RuleError, in rule: [UInt8]) -> AccessError {
+        AccessError("Error in ACL SETUSER modifier '\(rule.text)': \(error.rawValue)")
+    }
+
+    /// The words of ACL SETUSER as they may go into the log: with hashes in the place of passwords.
+    ///
+    /// - Throws: for a rule that is wrong whatever the user is. It may be a password that lacks its sign, and must not be logged either.
+    package static func concealed(_ words: [[UInt8]], table: CommandTable) throws(AccessError) -> [[UInt8]] {
+        try checkName(words[2])
+        try checkSize(Array(words[3...]))
+        var rules = try grouped(Array(words[3...]))
+        let context = Context(table: table)
+        for (place, rule) in rules.enumerated() {
+            if rule.first == UInt8(ascii: ">") || rule.first == UInt8(ascii: "<") {
+                let sign = UInt8(ascii: rule[0] == UInt8(ascii: ">") ? "#" : "!")
+                rules[place] = [sign] + rule.withView { hash($0.dropFirst(1)) }
+                continue
+            }
+            var trial = UserRules(context)
+            do { try trial.apply(rule, context) } catch { if error != .noSuchPassword { throw failure(error, in: rule) } }
+        }
+        try checkSize(rules)
+        return words[..<3] + rules
+    }
+}
+
+extension [UInt8] {
+    /// For errors: what is no UTF-8 is replaced.
+    var text: String { String(decoding: self, as: UTF8.self) }
+
+    /// For a switch over keywords. Empty where it is not ASCII: strings that differ in their bytes may be equal.
+    var keyword: String { allSatisfy { $0 < 0x80 } ? map(lowercased).text : "" }
+}

@@ -1,0 +1,201 @@
+import Base
+import RESP
+
+/// One set of rights to commands, keys and channels. A command is allowed when one selector of its user allows all of it.
+struct Selector: Sendable {
+    private struct KeyPattern {
+        let pattern: [UInt8]
+        var reads: Bool
+        var writes: Bool
+    }
+
+    private struct CommandRule {
+        enum Subject {
+            case category(CommandCategories)
+            /// With its subcommands.
+            case command(Command)
+            case firstArgument(Command, [UInt8])
+        }
+
+        let allows: Bool
+        /// In small letters, without the sign.
+        let name: [UInt8]
+        let subject: Subject
+    }
+
+    /// Nil: all.
+    private var keys: [KeyPattern]? = []
+    private var channels: [[UInt8]]?
+    private var beginsWithAllCommands = false
+    /// In their order; a later one wins.
+    private var commands: [CommandRule] = []
+    /// What `commands` come to, by `Command.index` (`compile`).
+    private var allowed: [Bool] = []
+    private var firstArguments: [Int: [[UInt8]]] = [:]
+
+    private static let rulesMax = 1024
+    private static let star = [UInt8(ascii: "*")]
+
+    init(_ context: Rules.Context) { channels = context.grantsChannels ? nil : [] }
+
+    // MARK: rules
+
+    mutating func apply(_ rule: [UInt8], _ table: CommandTable) throws(RuleError) {
+        guard let sign = rule.first, !rule.contains(where: Rules.isSeparator) else { throw .syntax }
+        let rest = Array(rule.dropFirst())
+        switch (rule.keyword, Unicode.Scalar(sign)) {
+        case ("allkeys", _), ("~*", _): keys = nil
+        case ("resetkeys", _): keys = []
+        case ("allchannels", _), ("&*", _): channels = nil
+        case ("resetchannels", _): channels = []
+        case ("allcommands", _), ("+@all", _): (beginsWithAllCommands, commands) = (true, [])
+        case ("nocommands", _), ("-@all", _): (beginsWithAllCommands, commands) = (false, [])
+        case (_, "~"): try addKeys(rest, reads: true, writes: true)
+        case (_, "%"):
+            let letters = rest.prefix { $0 != UInt8(ascii: "~") }.map(lowercased)
+            guard !letters.isEmpty, letters.count < rest.count, letters.allSatisfy({ "rw".utf8.contains($0) }) else {
+                throw .syntax
+            }
+            try addKeys(
+                Array(rest[(letters.count + 1)...]), reads: letters.contains(UInt8(ascii: "r")),
+                writes: letters.contains(UInt8(ascii: "w")))
+        case (_, "&"):
+            guard let isKnown = channels?.contains(rest) else { throw .channelBehindAll }
+            if !isKnown { channels?.append(rest) }
+        case (_, "+"), (_, "-"):
+            let (name, allows) = (rest.map(lowercased), sign == UInt8(ascii: "+"))
+            let subject = try Selector.subject(name, allows: allows, table)
+            let within = name + [UInt8(ascii: "|")]
+            commands.removeAll { $0.name == name || $0.name.starts(with: within) }
+            commands.append(CommandRule(allows: allows, name: name, subject: subject))
+        default: throw .syntax
+        }
+        if (keys?.count ?? 0) + (channels?.count ?? 0) + commands.count > Selector.rulesMax { throw .tooMany }
+    }
+
+    private mutating func addKeys(_ pattern: [UInt8], reads: Bool, writes: Bool) throws(RuleError) {
+        guard var known = keys.take() else { throw .keyBehindAll }
+        let place = known.firstIndex { $0.pattern == pattern } ?? known.count
+        if place == known.count { known.append(KeyPattern(pattern: pattern, reads: false, writes: false)) }
+        if reads { known[place].reads = true }
+        if writes { known[place].writes = true }
+        // That is written `~*`, behind which no other pattern could be read again.
+        keys = pattern == Selector.star && known[place].reads && known[place].writes ? nil : known
+    }
+
+    private static func subject(_ name: [UInt8], allows: Bool, _ table: CommandTable) throws(RuleError) -> CommandRule.Subject {
+        if name.first == UInt8(ascii: "@") {
+            guard let category = CommandCategories.named(Array(name.dropFirst()).keyword) else { throw .unknownName }
+            return .category(category)
+        }
+        let parts = name.split(separator: UInt8(ascii: "|"), omittingEmptySubsequences: false).map { Array($0) }
+        guard let command = parts[0].withView({ table.find($0) }) else { throw .unknownName }
+        if parts.count == 1 { return .command(command) }
+        if allows && parts.count == 2 && parts[1].isEmpty { throw .syntax }
+        if command.isContainer && !command.definition.hidesSubcommands {
+            guard let subcommand = parts[1].withView({ table.find($0, in: command) }) else { throw .unknownName }
+            if parts.count > 2 { throw allows && parts.count == 3 ? .argumentOfSubcommand : .unknownName }
+            return .command(subcommand)
+        }
+        if !allows || parts.count > 2 { throw .unknownName }
+        return .firstArgument(command, parts[1])
+    }
+
+    /// Works out which commands the rules allow. From the rules as they are stored, so that a node that loads them comes to the same.
+    mutating func compile(_ table: CommandTable) {
+        allowed = [Bool](repeating: beginsWithAllCommands, count: table.indexCount)
+        firstArguments = [:]
+        for rule in commands {
+            switch rule.subject {
+            case .category(let category):
+                for command in table.commands(in: category) {
+                    set([command] + (command.definition.hidesSubcommands ? command.subcommands : []), rule.allows)
+                }
+            case .command(let command): set([command] + command.subcommands, rule.allows)
+            case .firstArgument(let command, let word):
+                for one in [command] + command.subcommands { firstArguments[one.index, default: []].append(word) }
+            }
+        }
+    }
+
+    private mutating func set(_ commands: [Command], _ allows: Bool) {
+        for command in commands {
+            allowed[command.index] = allows
+            firstArguments[command.index] = nil
+        }
+    }
+
+    // MARK: as text
+
+    var keyRules: [[UInt8]] {
+        keys?.map { Array((!$0.writes ? "%R~" : !$0.reads ? "%W~" : "~").utf8) + $0.pattern } ?? [Array("~*".utf8)]
+    }
+
+    var channelRules: [[UInt8]] { (channels ?? [Selector.star]).map { [UInt8(ascii: "&")] + $0 } }
+
+    var commandRules: [[UInt8]] {
+        let first = Array((beginsWithAllCommands ? "+@all" : "-@all").utf8)
+        return [first] + commands.map { [UInt8(ascii: $0.allows ? "+" : "-")] + $0.name }
+    }
+
+    /// Rules that make it of a new one, whatever `acl-pubsub-default` is.
+    var rules: [[UInt8]] {
+        let reset = channels == nil ? [] : [Array("resetchannels".utf8)]
+        return keyRules + reset + channelRules + commandRules
+    }
+
+    // MARK: judging
+
+    var allowsEverything: Bool { keys == nil && channels == nil && !allowed.contains(false) }
+
+    var readsAllKeys: Bool { keys?.contains { $0.reads && $0.pattern == Selector.star } ?? true }
+
+    func allows(_ command: Command) -> Bool { allowed[command.index] || command.flags.contains(.noAuth) }
+
+    /// A pattern is allowed by the same pattern alone.
+    func allows(channel: ByteView, isPattern: Bool) -> Bool {
+        channels?.contains { $0.withView { isPattern ? $0.equals(channel) : globMatch($0, channel) } } ?? true
+    }
+
+    /// What it has against a command, and the index of the word.
+    func objection(to command: Command, _ words: Arguments) -> (reason: Denial.Reason, index: Int)? {
+        if !allows(command) {
+            guard words.count > 1, let known = firstArguments[command.index],
+                known.contains(where: { $0.elementsEqual(words[1].rawBuffer) { $0 == lowercased($1) } })
+            else { return (.command, 0) }
+        }
+        if let keys {
+            for (index, flags) in command.guardedKeys(in: words) {
+                let (reads, writes) = (flags.contains(.access), !flags.isDisjoint(with: [.insert, .update, .delete]))
+                let isAllowed = keys.contains { key in
+                    (key.reads || !reads) && (key.writes || !writes) && key.pattern.withView { globMatch($0, words[index]) }
+                }
+                if !isAllowed { return (.key, index) }
+            }
+        }
+        for index in command.guardedChannels(in: words)
+        where !allows(channel: words[index], isPattern: command.access == .patterns) {
+            return (.channel, index)
+        }
+        return nil
+    }
+}
+
+extension CommandTable {
+    /// The commands and subcommands of a category. DEBUG counts as one command.
+    package func commands(in category: CommandCategories) -> [Command] {
+        var found: [Command] = []
+        for command in commands {
+            if command.categories.contains(category) { found.append(command) }
+            if command.isContainer && !command.definition.hidesSubcommands {
+                found += command.subcommands.filter { $0.categories.contains(category) }
+            }
+        }
+        return found
+    }
+
+    /// A subcommand by its two words.
+    func find(_ container: StaticString, _ name: StaticString) -> Command? {
+        find(ByteView(container)).flatMap { find(ByteView(name), in: $0) }
+    }
+}

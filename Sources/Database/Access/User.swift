@@ -1,0 +1,137 @@
+import Base
+import RESP
+
+/// What the rules of ACL SETUSER change.
+struct UserRules: Sendable {
+    private(set) var isEnabled = false
+    private(set) var needsPassword = true
+    /// Kept and shown; RESTORE checks its payload either way.
+    private var sanitizes = true
+    /// `Rules.hash` of each.
+    private(set) var passwords: [[UInt8]] = []
+    /// The first has the rules that stand outside of parentheses.
+    fileprivate(set) var selectors: [Selector]
+
+    private static let countMax = 64
+
+    /// Of a new user, who may do nothing.
+    init(_ context: Rules.Context) { selectors = [Selector(context)] }
+
+    mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
+        guard let sign = rule.first.map({ Unicode.Scalar($0) }) else { return }
+        switch (rule.keyword, sign) {
+        case ("on", _): isEnabled = true
+        case ("off", _): isEnabled = false
+        case ("sanitize-payload", _): sanitizes = true
+        case ("skip-sanitize-payload", _): sanitizes = false
+        case ("nopass", _): require(nil)
+        case ("resetpass", _): (needsPassword, passwords) = (true, [])
+        case ("clearselectors", _): selectors = [selectors[0]]
+        case ("reset", _): self = UserRules(context)
+        case (_, ">"), (_, "#"):
+            let hash = try UserRules.hash(rule, isPlain: sign == ">")
+            if !passwords.contains(hash) { passwords.append(hash) }
+            needsPassword = true
+        case (_, "<"), (_, "!"):
+            guard let place = passwords.firstIndex(of: try UserRules.hash(rule, isPlain: sign == "<")) else {
+                throw .noSuchPassword
+            }
+            passwords.remove(at: place)
+        case (_, "(") where rule.last == UInt8(ascii: ")"):
+            var selector = Selector(context)
+            for word in rule.dropFirst().dropLast().split(separator: 0x20) { try selector.apply(Array(word), context.table) }
+            selectors.append(selector)
+        default: try selectors[0].apply(rule, context.table)
+        }
+        if passwords.count > UserRules.countMax || selectors.count > UserRules.countMax + 1 { throw .tooMany }
+    }
+
+    /// Makes a hash that of the only password; with nil any password is right.
+    mutating func require(_ hash: [UInt8]?) { (needsPassword, passwords) = (hash != nil, hash.map { [$0] } ?? []) }
+
+    private static func hash(_ rule: [UInt8], isPlain: Bool) throws(RuleError) -> [UInt8] {
+        let hash = rule.withView { isPlain ? Rules.hash($0.dropFirst(1)) : $0.dropFirst(1).array }
+        if !Rules.isHash(hash) { throw .badHash }
+        return hash
+    }
+
+    var flags: [[UInt8]] {
+        let words = [
+            isEnabled ? "on" : "off", needsPassword ? nil : "nopass", sanitizes ? "sanitize-payload" : "skip-sanitize-payload",
+        ]
+        return words.compactMap { $0.map { Array($0.utf8) } }
+    }
+
+    /// Rules that make these of a new user's; each selector is one.
+    var words: [[UInt8]] {
+        var words = flags + passwords.map { [UInt8(ascii: "#")] + $0 }
+        words += selectors[0].rules
+        for selector in selectors.dropFirst() {
+            let inner = Array(selector.rules.joined(separator: [0x20]))
+            words.append([UInt8(ascii: "(")] + inner + [UInt8(ascii: ")")])
+        }
+        return words
+    }
+}
+
+/// A user with its rights at one moment. A change makes a new one with the same `id`.
+package final class User: Sendable {
+    /// What items of the log know it by: 0 for `default`, and never used again after the user is deleted.
+    package let id: UInt64
+    package let name: [UInt8]
+    let rules: UserRules
+    /// Whether there is anything that it may not do.
+    package let isRestricted: Bool
+    /// As ACL LIST shows it, and as the file of users has it.
+    let line: [UInt8]
+
+    /// The name of the user that connections begin as.
+    package static let defaultName = Array("default".utf8)
+
+    init(id: UInt64, name: [UInt8], _ rules: UserRules, _ table: CommandTable) {
+        var rules = rules
+        for place in rules.selectors.indices { rules.selectors[place].compile(table) }
+        self.id = id
+        self.name = name
+        self.rules = rules
+        isRestricted = !rules.selectors.contains { $0.allowsEverything }
+        line = Array(([Array("user".utf8), name] + rules.words).joined(separator: [0x20]))
+    }
+
+    /// False for `nopass`.
+    package var needsPassword: Bool { rules.needsPassword }
+
+    /// Whether anybody may be this user.
+    package var isOpen: Bool { rules.isEnabled && !rules.needsPassword }
+
+    /// Whether it may log in with the password of this `Rules.hash`.
+    package func accepts(_ hash: [UInt8]) -> Bool {
+        isOpen || rules.isEnabled && rules.passwords.contains { SHA256.areEqual($0, hash) }
+    }
+
+    /// Whether it may run a command that has no keys and channels.
+    package func mayRun(_ command: Command) -> Bool { rules.selectors.contains { $0.allows(command) } }
+
+    /// Why it may not run a command with these words, which fit its arity; nil where it may.
+    package func denial(of command: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
+        if !isRestricted { return nil }
+        if let denial = ownDenial(of: command, words, table) { return denial }
+        if command.access != .once { return nil }
+        let inner = Arguments()
+        inner.take(words.views, from: 2, count: words.count - 2)
+        guard case .command(let command) = table.resolve(inner) else { return nil }
+        // No deeper: KV.ONCE within itself carries out nothing.
+        return ownDenial(of: command, inner, table)
+    }
+
+    private func ownDenial(of given: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
+        let command = given.access == .setParameter ? table.find("config", "set") ?? given : given
+        var worst = (reason: Denial.Reason.command, index: 0)
+        for selector in rules.selectors {
+            guard let found = selector.objection(to: command, words) else { return nil }
+            if (found.reason.rawValue, found.index) > (worst.reason.rawValue, worst.index) { worst = found }
+        }
+        if worst.reason != .command { return Denial(worst.reason, words[worst.index], user: name) }
+        return Array(command.fullName.utf8).withView { Denial(.command, $0, user: name) }
+    }
+}

@@ -1,0 +1,95 @@
+import Base
+
+/// All users: the index of the system records of kind `user`, or what a file of users says.
+package struct Users: Sendable {
+    /// `default`, which is always there.
+    package private(set) var standard: User
+    private var byName: [[UInt8]: User] = [:]
+    private var byID: [UInt64: User] = [:]
+    /// Of `text`.
+    private var byteCount = 0
+    /// Whether anybody has ever set a user.
+    package internal(set) var wereSet = false
+
+    /// Bytes of all users as text: ACL LOAD sends them as one item of the log.
+    package static let bytesMax = 1 << 20
+
+    /// `default` alone, who may do everything: with this password, or without any.
+    package init(password: ByteView? = nil, table: CommandTable = .standard) {
+        let context = Rules.Context(table: table)
+        var rules = UserRules(context)
+        for rule in ["on", "~*", "&*", "+@all"] { try? rules.apply(Array(rule.utf8), context) }
+        rules.require(password.map(Rules.hash))
+        standard = User(id: 0, name: User.defaultName, rules, table)
+        insert(standard)
+    }
+
+    package subscript(id id: UInt64) -> User? { id == 0 ? standard : byID[id] }
+    package subscript(name name: [UInt8]) -> User? { byName[name] }
+
+    /// In the order of their names.
+    var all: [User] { byName.values.sorted { $0.name.lexicographicallyPrecedes($1.name) } }
+
+    /// Throws where a user would not fit in the place of the one of its name.
+    func checkRoom(for user: User) throws(AccessError) {
+        try Rules.checkSize(user.rules.words)
+        let growth = user.line.count - (byName[user.name]?.line.count ?? -1)
+        if growth > 0 && byteCount + growth > Users.bytesMax {
+            throw AccessError("All users together have at most \(Users.bytesMax) bytes of rules")
+        }
+    }
+
+    mutating func insert(_ user: User) {
+        remove(user.name)
+        byName[user.name] = user
+        byID[user.id] = user
+        byteCount += user.line.count + 1
+        if user.id == 0 { standard = user }
+    }
+
+    mutating func remove(_ name: [UInt8]) {
+        guard let user = byName.removeValue(forKey: name) else { return }
+        byID[user.id] = nil
+        byteCount -= user.line.count + 1
+    }
+
+    // MARK: files
+
+    /// As a file of users has them. It holds no password, only hashes.
+    package var text: [UInt8] { all.flatMap { $0.line + [0x0A] } }
+
+    /// Reads a file of users.
+    ///
+    /// - Parameter grantsChannels: `acl-pubsub-default` is `allchannels`.
+    /// - Throws: at the first line that is wrong. Rules are named by their number: one that can't be read may be a password.
+    package init(text: ByteView, path: String, grantsChannels: Bool = false, table: CommandTable = .standard) throws(AccessError)
+    {
+        self.init(table: table)
+        let context = Rules.Context(table: table, grantsChannels: grantsChannels)
+        var named: Set<[UInt8]> = []
+        for (place, line) in text.array.split(separator: 0x0A, omittingEmptySubsequences: false).enumerated() {
+            let words = line.split { $0 != 0 && Rules.isSeparator($0) }.map { Array($0) }
+            if words.isEmpty || words[0][0] == UInt8(ascii: "#") { continue }
+            do throws(AccessError) {
+                let user = try Users.user(words, id: UInt64(place + 1), context)
+                if !named.insert(user.name).inserted { throw AccessError("Duplicate user '\(user.name.text)' found") }
+                try checkRoom(for: user)
+                insert(user)
+            } catch {
+                throw AccessError("\(path):\(place + 1): \(error)")
+            }
+        }
+    }
+
+    private static func user(_ words: [[UInt8]], id: UInt64, _ context: Rules.Context) throws(AccessError) -> User {
+        if words.count < 2 || words[0].keyword != "user" { throw AccessError("a line begins with 'user' and the user's name") }
+        try Rules.checkName(words[1])
+        try Rules.checkSize(Array(words[2...]))
+        guard let grouped = try? Rules.grouped(Array(words[2...])) else { throw AccessError("Unmatched parenthesis") }
+        var rules = UserRules(context)
+        for (place, rule) in grouped.enumerated() {
+            do { try rules.apply(rule, context) } catch { throw AccessError("rule \(place + 1): \(error.rawValue)") }
+        }
+        return User(id: words[1] == User.defaultName ? 0 : id, name: words[1], rules, context.table)
+    }
+}

@@ -1,0 +1,51 @@
+import ArgumentParsing
+import Node
+import Posix
+
+/// `yes` or `no`, as Redis's parameters have it.
+enum Answer: String, CaseIterable, ArgumentValue {
+    case yes, no
+}
+
+/// The options of `kvd` about users. Passwords come from files: everybody on the machine sees a command line.
+enum AccessFlags {
+    static let passwordFile = Option<String>(
+        "requirepass-file", placeholder: "file",
+        help: "A file with the password of the user 'default', for a cluster in which no user or password was ever set.")
+    static let usersFile = Option<String>(
+        "aclfile", placeholder: "file",
+        help: "A file of users, for a cluster in which no user or password was ever set, and for ACL LOAD and ACL SAVE.")
+    static let protectedMode = Option<Answer>(
+        "protected-mode", placeholder: "yes|no",
+        help:
+            "Whether this node refuses clients beyond loopback while the user 'default' has no password. Without it the cluster's "
+            + "parameter counts, which is 'yes' unless an earlier release made the cluster.")
+
+    /// Reads the files that the options name.
+    static func read(_ values: Values, into access: inout AccessOptions) -> Options.Problem? {
+        access.protectedMode = values[ifGiven: protectedMode].map { $0 == .yes }
+        access.protectsNewCluster = true
+        access.secret = (0..<4).flatMap { _ in withUnsafeBytes(of: SystemClock.entropy()) { Array($0) } }
+        do {
+            switch (values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
+            case (nil, nil): break
+            case (let path?, nil): access.begin(withPassword: try password(in: path))
+            case (nil, let path?): try access.begin(withUsers: UsersFile.read(path), path: path)
+            default:
+                return Options.Problem(
+                    message: "give --requirepass-file or --aclfile, not both: the file of users has a line for 'default'")
+            }
+            return nil
+        } catch {
+            return Options.Problem(message: "\(error)")
+        }
+    }
+
+    private static func password(in path: String) throws(UsersFile.Failure) -> [UInt8] {
+        let lines = try UsersFile.read(path).split { $0 == 0x0A || $0 == 0x0D }
+        guard lines.count == 1, lines[0].count <= 16384 else {
+            throw UsersFile.Failure("use", path, "a password is one line of 1 to 16384 bytes")
+        }
+        return Array(lines[0])
+    }
+}
