@@ -13,6 +13,11 @@ let settings: [SwiftSetting] = [
         .when(configuration: .release)),
 ]
 
+/// With CORACLE_STATIC=1 (`make archive`) the system's libraries are inside the programs, too.
+let linking: LinkerSetting =
+    Context.environment["CORACLE_STATIC"] == "1"
+    ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
+
 func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = []) -> Target {
     .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings)
 }
@@ -22,7 +27,7 @@ func program(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
     // (SET with 50 clients: 1.04).
     .executableTarget(
         name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings,
-        linkerSettings: [.unsafeFlags(["-static-stdlib"], .when(configuration: .release))])
+        linkerSettings: [linking])
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {

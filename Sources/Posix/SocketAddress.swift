@@ -72,7 +72,13 @@ package struct SocketAddress: Sendable {
         try all(of: address, numericOnly: false)
     }
 
+    /// A static program (it has no loader) keeps to the name services that are built in: the machine's modules are made for another glibc.
+    private static let chooseNameServices: Void = {
+        if getauxval(UInt(AT_BASE)) == 0 { __nss_configure_lookup("hosts", "files dns") }
+    }()
+
     private static func all(of address: HostAndPort, numericOnly: Bool) throws(PosixError) -> [SocketAddress] {
+        _ = chooseNameServices
         var hints = addrinfo()
         hints.ai_socktype = coracle_sock_stream()
         hints.ai_flags = AI_NUMERICSERV | (numericOnly ? AI_NUMERICHOST : 0)
