@@ -73,6 +73,9 @@ extension Node {
             judgeRoom()
         }
         if let nodes = Node.reach(&reader) { peers[position].reaches = nodes }
-        if let vitals = Vitals(&reader) { peers[position].vitals = vitals }
+        if let vitals = Vitals(&reader) {
+            peers[position].vitals = vitals
+            peers[position].commitAtVitals = group.raft.commitIndex
+        }
     }
 }

@@ -61,6 +61,8 @@ struct PeerState {
     var room = DiskRoom()
     /// How it is, as it has said.
     var vitals: Vitals?
+    /// What was committed here when they came: what is committed later is no lag of theirs.
+    var commitAtVitals = LogIndex.zero
     /// It was heard in this run.
     var wasMet = false
     /// Where it takes clients, when it has said so.

@@ -45,8 +45,8 @@ struct ClusterPicture {
             ("release", .text(release?.name ?? "")), ("diskFree", .number(Int64(clamping: room.free))),
             ("diskShort", .number(room.standing == .enough ? 0 : 1)),
         ]
-        if let vitals {
-            let committed = node.group.raft.commitIndex.rawValue
+        if let vitals, isHere || node.openLink(to: id) != nil {
+            let committed = (position.map { node.peers[$0].commitAtVitals } ?? node.group.raft.commitIndex).rawValue
             fields += [
                 ("lag", .number(Int64(clamping: committed - min(committed, vitals.appliedIndex)))),
                 ("commands", .number(Int64(clamping: vitals.commandsPerSecond))),

@@ -135,7 +135,7 @@ enum WebPage {
             fact("Commands a second", count(node.commands));
             fact("Half take at most", node.commands ? time(node.usual) : "–");
             fact("99 % take at most", node.commands ? time(node.slow) : "–");
-            fact("Behind the leader", node.lag ? `${count(node.lag)} entries` : "no", node.lag > 10000);
+            fact("Entries still to apply", count(node.lag), node.lag > 10000);
             fact("Clients", count(node.clients));
             fact("Keys", count(node.keys));
             fact("Data", bytes(node.data));
