@@ -47,6 +47,15 @@ extension ClusterFile {
             let address = Address(host: String(host), port: port)
             nodes.append(Node(id: id, client: address, peer: address, directory: ""))
         }
+        // Releases without KV.MEMBER have INFO alone; a user for backups may have KV.MEMBER LIST alone.
+        if reply.isError {
+            guard let members = ClusterMember.known(to: node.client) else {
+                throw Failure("\(node.client) does not name the other nodes: \(reply.text ?? "error")")
+            }
+            for member in members where member.id != node.id && member.isLinked {
+                if let client = member.client { nodes.append(Node(id: member.id, client: client, peer: client, directory: "")) }
+            }
+        }
         nodes.sort { $0.id < $1.id }
     }
 }
