@@ -5,10 +5,10 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 CLUSTER = "000000000000000a000000000000000b"
 
 
-def block(guide, heading):
-    """The first block of code under a heading of a guide."""
+def block(guide, heading, index=0):
+    """A block of code under a heading of a guide."""
     text = (ROOT / "docs/guides" / guide).read_text().split(f"# {heading}\n")[1]
-    return re.search(r"```\w*\n(.*?)```", text, re.S)[1]
+    return re.findall(r"```\w*\n(.*?)```", text, re.S)[index]
 
 
 def run(*words, code=0, **options):
