@@ -6,7 +6,6 @@ extension Startup {
     /// Says what it finds; the process's exit code.
     func checkOnly() -> Int32 {
         do {
-            _ = try Credentials(options.security)
             try checkAddresses()
             if let flaw = try Credentials(options.security).flaws.first { throw Options.Problem(message: flaw) }
             let node = options.node
