@@ -35,7 +35,6 @@ extension ClusterFile {
         nodes = [Node(id: node.id, client: node.client, peer: node.client, directory: "")]
         let connection = try Connection(to: node.client)
         let reply = try connection.ask(["INFO", "replication"], deadline: monotonicNow() + .milliseconds(1000))
-        if let text = reply.text, reply.isError, text.hasPrefix("NOPERM") { throw Failure("\(node.client): \(text)") }
         for line in (reply.text ?? "").split(whereSeparator: \.isNewline) where line.hasPrefix("slave") {
             var fields: [Substring: Substring] = [:]
             for field in line.drop(while: { $0 != ":" }).dropFirst().split(separator: ",") {
