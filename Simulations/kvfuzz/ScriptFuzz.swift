@@ -11,6 +11,7 @@ struct ScriptFuzz: FuzzTarget {
         limits.instructionsMax = 30_000
         limits.bytesMax = 2 << 20
         limits.stringBytesMax = 1 << 18
+        limits.formatBytesMax = 1 << 15
         limits.callDepthMax = 200
         limits.coroutineDepthMax = 20
         return limits

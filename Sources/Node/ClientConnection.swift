@@ -61,6 +61,10 @@ final class ClientConnection {
     var isBehind = false
     /// Reads that were confirmed and are served when the client has read what it has.
     var postponed: ReadQueue.Batch?
+    /// The number of the last batch of reads in which it has a script.
+    var scriptBatch: UInt64 = 0
+    /// The source of its next read went through the log, which is tried once.
+    var hasOfferedScript = false
     /// Bytes that its commands on their way through the log are expected to reply with, since it last waited.
     var expectedBytes = 0
     /// The largest of its last replies through the log; 0 while they are small.

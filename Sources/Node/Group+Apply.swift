@@ -13,7 +13,7 @@ extension Group {
         if scriptSince != nil && !machine.isSuspended { scriptSince = nil }
         if suspendedRead != nil { goOnReading() }
         if committed.isEmpty || suspendedRead != nil || isOutdated { return }
-        if machine.awaitsOrder { hearOrders() }
+        machine.hearOrders(among: committed)
         var entries: [LogEntry] = []
         swap(&entries, &committed)
         if !machine.isSuspended { node.changesBefore = machine.changes }

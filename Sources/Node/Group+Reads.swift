@@ -86,6 +86,7 @@ extension Group {
         guard case .command(let command) = node.table.resolve(node.readArguments) else {
             return check(false, "a read that was taken is a command")
         }
+        if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
         node.statistics.reads += 1
         let before = connection.output.count
         if let tracking = connection.tracking { node.noteKeysRead(tracking, connection, command, node.readArguments) }
@@ -127,9 +128,10 @@ extension Group {
     }
 
     /// Turns this turn's reads of `connection` into proposals, because a write follows them: they then keep their place
-    /// in the log, before it. False when they are not all of this turn, or their replies may be large: then they are served first.
+    /// in the log, before it. False when they are not all of this turn, one is a script, or their replies may be large: then they are served first.
     func proposeGatheredReads(of connection: ClientConnection) -> Bool {
         guard let batch = reads.gathering, batch.bytes.count <= Group.proposedReadBytesMax else { return false }
+        if connection.scriptBatch == batch.number { return false }
         let bytes = batch.bytes.view
         let mine = batch.reads.filter { $0.connection == connection.id }
         if mine.count != connection.readsInFlight || !node.fitAhead(mine, connection, of: batch) { return false }
@@ -158,33 +160,53 @@ extension Group {
             ? nil : reads.failed.first.map { $0.since + node.options.noLeaderGrace }
     }
 
-    /// Reads that found no leader for too long are refused: they were certainly not executed.
+    /// Reads that found no leader for too long, or stand behind a script for too long, are refused: they were certainly not executed.
     func refuseWaitingReads() {
-        if leader != nil || machine.isSuspended { return }
-        while let batch = reads.takeOverdue(isOverdue) { refuse(batch) }
+        if leader == nil { while let batch = reads.takeOverdue(isOverdue) { refuse(batch, refusal.description) } }
+        while machine.isSuspended, refusesBehindScript, let batch = reads.next {
+            reads.removeNext()
+            refuse(batch, refusalOfReads)
+        }
     }
 
     /// Reads whose entries don't come, as this node's log can't go on for lack of room, are refused after the same time.
     func refuseOverdueReads() {
-        if !node.isStuckWithoutRoom || machine.isSuspended { return }
+        if !node.isStuckWithoutRoom { return }
         while let batch = reads.next, isOverdue(batch) {
             reads.removeNext()
-            refuse(batch)
+            refuse(batch, refusal.description)
         }
     }
 
     private func isOverdue(_ batch: ReadQueue.Batch) -> Bool { batch.since + node.options.noLeaderGrace <= node.now.instant }
 
-    private func refuse(_ batch: ReadQueue.Batch) {
+    private func refuse(_ batch: ReadQueue.Batch, _ error: String) {
         node.answerLogins(batch.logins, isConfirmed: false)
         for read in batch.reads[batch.served...] {
             guard let connection = node.clients[read.connection.rawValue] else { continue }
-            connection.writer.error(refusal)
-            node.answered(connection)
-            connection.readsInFlight -= 1
-            node.resumeWhenIdle(connection)
+            if connection.postponed == nil && !owesScriptReply(connection) {
+                refuseRead(connection, error)
+                continue
+            }
+            let waiting = holdReads(of: connection)
+            if let index = batch.index, index <= machine.appliedIndex {
+                // It only waits for its own connection.
+                decodeArguments(read, batch.bytes.view)
+                node.postpone(connection, database: read.database, of: batch)
+            } else {
+                waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, offset: 0, argumentCount: 0))
+                waiting.refusal = error
+            }
         }
         reads.recycle(batch)
+    }
+
+    /// Refuses the read whose reply is the connection's next.
+    func refuseRead(_ connection: ClientConnection, _ error: String) {
+        node.replyError(connection, error)
+        connection.hasOfferedScript = false
+        connection.readsInFlight -= 1
+        node.resumeWhenIdle(connection)
     }
 
     /// Why commands are refused: there is no leader, this node can't be believed yet, or its disk is full.

@@ -7,31 +7,16 @@ import Database
 extension Group {
     /// What this group has done about the script at work.
     struct ScriptOrdering {
-        /// The entry at work, and up to where those behind it are looked at for orders to its scripts.
-        var entry = LogIndex.zero
-        var heardThrough = LogIndex.zero
         /// What this node has allowed as leader.
         var allowed: (script: StateMachine.ScriptInLog, stretches: UInt64)?
         /// Clients who want to have a script ended.
         var enders: [(connection: ConnectionID, script: StateMachine.ScriptInLog)] = []
     }
 
-    /// Looks for orders to the script at work in what was committed since.
-    func hearOrders() {
-        guard let first = committed.first?.index else { return }
-        if ordering.entry != first { (ordering.entry, ordering.heardThrough) = (first, first) }
-        for entry in committed where entry.index > ordering.heardThrough {
-            if entry.kind == .command { entry.payload.withView { machine.hearOrders(in: $0) } }
-            ordering.heardThrough = entry.index
-        }
-    }
-
     /// Whether something committed can be applied, or gone on with, without waiting for anybody.
     var canApply: Bool {
-        guard machine.awaitsOrder, let first = committed.first, let last = committed.last else {
-            return !committed.isEmpty || machine.isSuspended
-        }
-        return last.index > (ordering.entry == first.index ? ordering.heardThrough : first.index)
+        if machine.awaitsOrder { return committed.last?.index ?? .zero > machine.ordersHeardThrough }
+        return !committed.isEmpty || machine.isSuspended
     }
 
     /// As leader, allows the script at work the next stretch when half of the last one is used up.

@@ -64,6 +64,7 @@ extension Group {
 
     /// Notes when the suspended script was seen first.
     func noteScript() {
+        if !machine.isScriptSuspended { return }
         if scriptSince != nil && scriptSeen == machine.scriptsBegun { return }
         scriptSince = node.now.instant
         scriptSeen = machine.scriptsBegun
@@ -106,8 +107,8 @@ extension Group {
 
     /// Goes on with what waited for the end of a script, as far as there isn't another one.
     func goOnBehindScript() {
-        if machine.isSuspended { return }
-        let waiting = awaitingScript
+        if machine.isSuspended && !refusesBehindScript { return }
+        let waiting = awaitingScript.sorted()
         awaitingScript.removeAll()
         for id in waiting { if let connection = node.clients[id.rawValue] { node.servePostponed(connection) } }
         if reload != nil { beginSelfCheck() }
@@ -122,11 +123,9 @@ extension Group {
         node.ownTransaction = nil
         if let read = suspendedRead {
             // It is served anew.
-            let batch = ReadQueue.Batch()
             node.readArguments.replace(with: read.words)
-            batch.append(node.readArguments, connection: read.connection.id, database: read.database)
-            (batch.since, batch.wall, batch.index) = (read.since, read.wall, .zero)
-            reads.grant(batch)
+            putBackRead(read.connection, database: read.database, since: read.since, wall: read.wall)
+            node.isTurnWanted = true
             suspendedRead = nil
         }
         for (id, _, _) in partsToRecord { node.tellParticipant { $0.recordFailed(id, now: node.now.instant) } }

@@ -88,9 +88,11 @@ final class Group {
     /// Since when the script is at work, and its number.
     var scriptSince: Instant?
     var scriptSeen: UInt64 = 0
+    /// Where the client of the script on the way of reads has reached this node.
+    var scriptAddress = ""
     var ordering = ScriptOrdering()
     /// Clients that may have their postponed reads then.
-    var awaitingScript: [ConnectionID] = []
+    var awaitingScript: Set<ConnectionID> = []
     var files = StateFiles()
     /// DEBUG RELOAD in progress, or waiting for a state file that reaches this entry.
     var selfCheck: SelfCheck?
@@ -105,5 +107,6 @@ final class Group {
         self.raft = raft
         self.machine = machine
         self.proposals = proposals
+        machine.loadLibraries()
     }
 }

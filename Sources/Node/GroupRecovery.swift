@@ -20,8 +20,6 @@ struct GroupRecovery: RecoveryVisitor {
     private var tailBytes = 0
     private let cacheBytesMax: Int
     private let report: (Int, Int) -> Void
-    /// Up to here entries were looked at for orders to the script at work.
-    private var heardThrough = LogIndex.zero
 
     /// Starts with the state of a state file, or with an empty database.
     ///
@@ -82,10 +80,10 @@ struct GroupRecovery: RecoveryVisitor {
             let next = state.appliedIndex.next
             check(next >= first.index, "what is applied next is in memory")
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
-            if !machine.isSuspended { heardThrough = next }
             while !machine.apply(entry, replies: nobody) {
+                let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
                 // The rest of what the log says of the script comes later, or from the leader: the node goes on with it then.
-                if !hearOrders() { return }
+                if !machine.hearOrders(among: (0...known).map { tail[$0] }) { return }
             }
             state.appliedIndex = next
         }
@@ -93,18 +91,6 @@ struct GroupRecovery: RecoveryVisitor {
             tailBytes -= oldest.payload.count
             _ = tail.popFirst()
         }
-    }
-
-    /// Looks for orders to the script at work in what is known to be committed; false where nothing is new.
-    private mutating func hearOrders() -> Bool {
-        let last = min(state.commitHint, state.lastIndex)
-        let before = heardThrough
-        for place in 0..<tail.count where tail[place].index > before && tail[place].index <= last && tail[place].kind == .command
-        {
-            tail[place].payload.withView { machine.hearOrders(in: $0) }
-        }
-        heardThrough = max(before, last)
-        return last > before
     }
 
     private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)

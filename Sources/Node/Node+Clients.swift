@@ -191,6 +191,7 @@ extension Node {
                 paused.append(connection.id)
                 return .mustWait
             }
+            if command.runsScript && beginsAsRead(command, connection) { return takeScriptAsRead(connection, command) }
             switch command.scope(of: arguments) {
             case .write: return takeVolatile(connection, command) ?? takeWrite(connection, command)
             case .read: return takeRead(connection, command)
@@ -357,7 +358,9 @@ extension Node {
     func letWaitingWritersGo() {
         if group.hasLetGo || !isRefusingCommands { return }
         group.hasLetGo = true
-        let waiting = clients.values.filter { $0.proposalsInFlight > 0 && !$0.isClosing }.sorted { $0.id < $1.id }
+        let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.isEndingScript) && !$0.isClosing }.sorted {
+            $0.id < $1.id
+        }
         if waiting.isEmpty { return }
         log(
             .warning,
@@ -372,7 +375,7 @@ extension Node {
 
     // MARK: reads
 
-    private func takeRead(_ connection: ClientConnection, _ command: Command) -> Taken {
+    func takeRead(_ connection: ClientConnection, _ command: Command) -> Taken {
         if connection.proposalsInFlight > 0 && !isPlanted(.overtakeWrites) {
             // Behind a write of its own connection: through the log, in its place.
             meets(.readBehindWrites)

@@ -181,15 +181,15 @@ extension Node {
         "DISKFULL \(roomInWords); the command was not executed. Delete data, or free space: then writes go on"
     }
 
-    /// Whether the command in `arguments` may make the data grow. What a script does is not known before.
+    /// Whether the command in `arguments` may make the data grow.
     func mayGrow(_ command: Command) -> Bool {
-        var command = command
+        var (command, words) = (command, arguments)
         if command.fullName == "kv.once" {
             readArguments.take(arguments.views, from: 2, count: arguments.count - 2)
             guard case .command(let inner) = table.resolve(readArguments) else { return false }
-            command = inner
+            (command, words) = (inner, readArguments)
         }
         return command.flags.contains(.denyOOM)
-            || command.categories.contains(.scripting) && !command.flags.contains(.readonly)
+            || command.categories.contains(.scripting) && group.machine.scriptMayGrow(command, words)
     }
 }

@@ -126,13 +126,23 @@ extension Node {
     func servePostponed(_ connection: ClientConnection) {
         guard let waiting = connection.postponed else { return }
         while waiting.served < waiting.reads.count && !connection.isBehind {
-            if group.machine.isSuspended { return group.awaitingScript.append(connection.id) }
             let read = waiting.reads[waiting.served]
+            let isRefused = read.isRefused || group.refusesBehindScript
+            if group.owesScriptReply(connection) || group.machine.isSuspended && !isRefused {
+                return group.awaitScript(connection)
+            }
             waiting.served += 1
+            if isRefused {
+                group.refuseRead(connection, read.isRefused ? waiting.refusal : group.refusalOfReads)
+                continue
+            }
             group.decodeArguments(read, waiting.bytes.view)
             group.serve(connection, database: read.database, of: waiting)
         }
-        if waiting.served == waiting.reads.count { connection.postponed = nil }
+        if waiting.served < waiting.reads.count { return }
+        // Later reads stay behind a script that went into the log.
+        if connection.proposalsInFlight > 0 && connection.readsInFlight > 0 { return group.awaitScript(connection) }
+        connection.postponed = nil
     }
 
     // MARK: which commands

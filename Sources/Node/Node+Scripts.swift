@@ -7,7 +7,7 @@ extension Node {
     /// Takes a command that is answered at once while a script is at work: those about the script, and after `busy-reply-threshold` all others but
     /// a few, with an error. Nil where the command goes its usual way.
     func takeBesideScript(_ connection: ClientConnection, _ command: Command) -> Taken? {
-        guard group.machine.isSuspended, let since = group.scriptSince else { return nil }
+        guard group.machine.isScriptSuspended, let since = group.scriptSince else { return nil }
         switch command.fullName {
         case "script|kill", "function|kill", "function|stats":
             if connection.transaction != nil { return nil }
@@ -23,7 +23,7 @@ extension Node {
             return .taken
         default: break
         }
-        if !isBusy(since: since, for: command) { return nil }
+        if !isBusy(for: command) { return nil }
         statistics.commandCounts[command.index].rejected += 1
         if let transaction = connection.transaction {
             if command.fullName == "exec" {
@@ -36,25 +36,45 @@ extension Node {
         if !connection.isIdle { return .mustWait }
         beginReply(connection)
         connection.lastCommandAt = now.instant
-        replyError(connection, busyError)
+        let isSnapshot = localCommands[command.index] == .snapshotTake
+        replyError(connection, busyError + (isSnapshot ? " No snapshot can record the state in the middle of a script." : ""))
         return .taken
     }
 
-    /// Whether `takeBesideScript` answers a command that stands in no transaction.
+    /// Whether a command that stands in no transaction is answered without waiting for the script at work.
     func isAnsweredBesideScript(_ command: Command) -> Bool {
-        guard group.machine.isSuspended, let since = group.scriptSince else { return false }
-        return ["script|kill", "function|kill", "function|stats"].contains(command.fullName) || isBusy(since: since, for: command)
+        if !group.machine.isScriptSuspended || group.scriptSince == nil { return false }
+        return ["script|kill", "function|kill", "function|stats"].contains(command.fullName) || isBusy(for: command)
+            || isScriptOverdue && reportsToOperators(command)
     }
 
-    private func isBusy(since: Instant, for command: Command) -> Bool {
-        guard let threshold = configuration.busyTime else { return false }
-        return now.instant - since > threshold && !command.flags.contains(.allowBusy)
+    private func isBusy(for command: Command) -> Bool {
+        if !isScriptOverdue || command.flags.contains(.allowBusy) || reportsToOperators(command) { return false }
+        // Without a leader, that is what clients are told. A snapshot needs none, but would wait for the script's end.
+        return group.leader != nil && !isRefusingCommands || localCommands[command.index] == .snapshotTake
     }
 
-    private var busyError: String {
+    private func reportsToOperators(_ command: Command) -> Bool {
+        [.info, .kvStatus, .memberList, .snapshotList, .snapshotStatus].contains(localCommands[command.index])
+    }
+
+    var busyError: String {
         let (what, command) = group.machine.scriptAtWork?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
         return "BUSY a \(what) is at work, and the command was not executed. \(command) KILL ends it if it has written nothing; "
             + "script-max-instructions does at the latest."
+    }
+
+    /// Has the slices of a state machine's scripts end by the driver's clock, too.
+    func timeScripts(of machine: StateMachine) {
+        guard let clock = options.scriptClock else { return }
+        machine.execution.scriptMeter.isTurnLong = { [unowned self] in clock() > now.instant + NodeOptions.scriptTime }
+    }
+
+    /// Whether the script at work has taken longer than `busy-reply-threshold`.
+    var isScriptOverdue: Bool {
+        guard let since = group.scriptSince, let threshold = configuration.busyTime else { return false }
+        return group.machine.isScriptSuspended && group.scriptSeen == group.machine.scriptsBegun
+            && now.instant - since > threshold
     }
 
     static let hasWritten =
@@ -76,6 +96,7 @@ extension Node {
                     "UNKILLABLE the script began while there were nodes of an earlier release. It ends at the latest with "
                         + "script-max-instructions.")
             }
+            if isRefusingCommands { return replyError(connection, group.refusal.description) }
             return group.endScript(script, for: connection)
         }
         guard let read = group.suspendedRead else { return check(false, "a script is in the log, or reads") }

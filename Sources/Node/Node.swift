@@ -244,6 +244,7 @@ package final class Node {
         try recoverSnapshots(from: source)
         endTurn()
         swap(&self.effects, &effects)
+        timeScripts(of: group.machine)
     }
 
     /// Takes one event. What it leads to is appended to `effects`, at the latest by the next `turnEnded`.

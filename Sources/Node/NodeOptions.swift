@@ -34,6 +34,10 @@ package struct NodeOptions: Sendable {
     /// Instructions that scripts go on for in one turn. No result depends on it.
     package var scriptSlice = usualScriptSlice
     package static let usualScriptSlice = 1_000_000
+    /// The driver's clock, the one thing that a node asks for within a turn: commands that a script calls may take longer than they count,
+    /// so its slice also ends after `scriptTime`. Nil in simulations.
+    package var scriptClock: (@Sendable () -> Instant)?
+    static let scriptTime = Nanoseconds.milliseconds(20)
     /// Instructions after which a script in the log waits for an order (`ScriptOrders`). The same on all nodes of a cluster, in all its life.
     package var scriptStretch = usualScriptStretch
     package static let usualScriptStretch = 5_000_000

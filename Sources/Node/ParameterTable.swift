@@ -101,7 +101,7 @@ enum ParameterTable {
             parameter("pubsub-history-seconds", .integer(0...604_800), "300", replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
-            parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "20000000", replicated: true),
+            parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),
             parameter("script-max-bytes", .memory(1 << 20...4 << 30), String(256 << 20), replicated: true),
             parameter("lua-time-limit", anyCount, "5000", alias: "busy-reply-threshold"),
             parameter("proto-inline-max-len", .immutable, "65536"),

@@ -12,6 +12,8 @@ struct ReadQueue {
         /// Where its arguments lie in the batch's bytes: offset of the first item byte and number of arguments.
         let offset: Int
         let argumentCount: Int
+        /// It was refused, and only keeps the place of its error among postponed reads.
+        var isRefused: Bool { argumentCount == 0 }
     }
 
     /// The reads of one request.
@@ -34,6 +36,8 @@ struct ReadQueue {
         var logins: [ConnectionID] = []
         /// How many are served already.
         var served = 0
+        /// The error for those that are refused.
+        var refusal = ""
 
         /// Adds a read.
         func append(_ arguments: Arguments, connection: ConnectionID, database: Int) {

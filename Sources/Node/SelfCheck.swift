@@ -24,9 +24,8 @@ final class SelfCheck {
     var reading: UInt64?
     /// What was read and is not applied yet. What lies behind the target may have orders to a script before it.
     private var entries: [LogEntry] = []
-    /// The last entry that was read, and the last that was looked at for orders.
+    /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
-    private var heardThrough = LogIndex.zero
     private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
     private let scriptStretch: Int
 
@@ -72,21 +71,13 @@ final class SelfCheck {
         var count = 0
         for entry in entries {
             if entry.index > target { break }
-            if machine.awaitsOrder { hearOrders(machine) }
-            if !machine.isSuspended { heardThrough = entry.index }
+            machine.hearOrders(among: entries)
             if !machine.apply(entry, replies: nobody) { break }
             count += 1
         }
         entries.removeFirst(count)
         // For a script that waits for an order there is more to be read first.
-        return !machine.isSuspended || machine.awaitsOrder && heardThrough >= lastRead
-    }
-
-    private func hearOrders(_ machine: StateMachine) {
-        for entry in entries where entry.index > heardThrough && entry.kind == .command {
-            entry.payload.withView { machine.hearOrders(in: $0) }
-        }
-        heardThrough = max(heardThrough, lastRead)
+        return !machine.isSuspended || machine.awaitsOrder && machine.ordersHeardThrough >= lastRead
     }
 }
 
@@ -125,6 +116,7 @@ extension Group {
     /// Loads the next bytes of the state file, or asks for the next piece of the log when it is on disk.
     func continueSelfCheck() {
         guard let check = selfCheck, check.reading == nil else { return }
+        if let machine = check.machine { node.timeScripts(of: machine) }
         if !check.apply(scriptSlice: node.options.scriptSlice) {
             node.isTurnWanted = true
             return

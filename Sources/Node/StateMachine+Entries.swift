@@ -4,12 +4,24 @@ import Database
 import RESP
 
 extension StateMachine {
+    /// Looks for orders to a script that awaits one, in those of the committed entries that it has not seen; false where there are no such.
+    @discardableResult func hearOrders(among entries: some Sequence<LogEntry>) -> Bool {
+        if !awaitsOrder { return false }
+        let before = ordersHeardThrough
+        for entry in entries where entry.index > before {
+            check(entry.index == ordersHeardThrough.next, "no order is passed over")
+            if entry.kind == .command { entry.payload.withView { hearOrders(in: $0) } }
+            ordersHeardThrough = entry.index
+        }
+        return ordersHeardThrough > before
+    }
+
     /// Applies the last entries that there are, for a restoration. No more orders come to a script than those have.
     func apply(_ entries: [LogEntry]) {
         let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         for (place, entry) in entries.enumerated() {
             if apply(entry, replies: nobody) { continue }
-            for later in entries[(place + 1)...] where later.kind == .command { later.payload.withView { hearOrders(in: $0) } }
+            hearOrders(among: entries[place...])
             if apply(entry, replies: nobody) { continue }
             dispenseWithOrders()
             let isOver = apply(entry, replies: nobody)

@@ -193,6 +193,7 @@ extension Options {
         }
         let members = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members)
+        node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.least)
         node.raft.electionTimeoutMax = .milliseconds(timeout.most)
         node.raft.heartbeatInterval = .milliseconds(values[heartbeat])

@@ -29,6 +29,11 @@ import Testing
     private static let x = "*2\r\n$1\r\nl\r\n$1\r\nx\r\n"
     private static let y = "*2\r\n$1\r\nl\r\n$1\r\ny\r\n"
 
+    @Test func aKeyThatIsAwaitedAsTwoTypesCountsOnce() {
+        for command in ["BLPOP l 0", "BZPOPMIN l 0"] { send(command, connect(leader), leader) }
+        #expect(cluster.ask("INFO clients", cluster.machines[leader]).contains("total_blocking_keys:1\r\n"))
+    }
+
     /// Elements that were meant for clients of a node that died reach others at once.
     @Test func aDeadNodesClientsArePassedOver() {
         let (lost, next, pusher) = (connect(one), connect(other), connect(leader))

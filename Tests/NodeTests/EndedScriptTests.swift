@@ -87,6 +87,57 @@ import Testing
         demandOneState()
     }
 
+    @Test func publishingAndCountingAreNoWrites() {
+        let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[leader]))
+        begin(
+            "EVAL \"for i = 1, 2 do redis.call('publish', 'c', i) redis.call('pfcount', 'h') end for i = 1, 1e7 do end\" 0",
+            client, leader)
+        cluster.settle(rounds: 5)
+        #expect(ask("SCRIPT KILL", other, leader) == "+OK\r\n")
+        finish()
+        demandOneState()
+    }
+
+    @Test func readsThatWaitAreRefusedAndOperatorsAreNot() {
+        let machine = cluster.machines[leader]
+        let (client, reader, other) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
+        #expect(ask("CONFIG SET busy-reply-threshold 5", other, leader) == "+OK\r\n")
+        begin(EndedScriptTests.late, client, leader)
+        #expect(ask("GET k", reader, leader).hasPrefix("-BUSY "))
+        for command in ["KV.STATUS", "KV.MEMBER LIST", "KV.SNAPSHOT LIST", "INFO"] {
+            #expect(["*", "$"].contains(ask(command, other, leader).prefix(1)), "\(command)")
+        }
+        #expect(ask("KV.SNAPSHOT TAKE", other, leader).contains("No snapshot can record"))
+        #expect(ask("SCRIPT KILL", reader, leader) == "+OK\r\n")
+    }
+
+    @Test func withoutALeaderNobodyWaitsForAnOrder() throws {
+        let machine = cluster.machines[follower]
+        let clients = (0..<5).map { _ in cluster.connect(machine) }
+        begin(EndedScriptTests.late, clients[0], follower)
+        cluster.send("GET granted\r\n", clients[1], machine)
+        cluster.settle(rounds: 10)
+        for place in 0..<3 where place != follower { cluster.crash(place) }
+        cluster.run(milliseconds: 500)
+        let node = try #require(machine.node)
+        #expect(node.machine.awaitsOrder)
+        cluster.send("GET k\r\n", clients[2], machine)
+        cluster.send("SCRIPT KILL\r\n", clients[3], machine)
+        cluster.run(milliseconds: 5_500)
+        for reader in clients[1...2] { #expect(cluster.take(reader, machine).hasPrefix("-CLUSTERDOWN ")) }
+        // Whether these two will be carried out is not known.
+        #expect(node.clientsClosedForUnknown == 2 && node.nextDeadline > cluster.now.instant)
+        for command in ["GET k", "SET k v", "SCRIPT KILL"] {
+            #expect(ask(command, clients[4], follower).hasPrefix("-CLUSTERDOWN "))
+        }
+        #expect(ask("KV.STATUS", clients[4], follower).hasPrefix("*"))
+        for place in 0..<3 where place != follower { try cluster.start(cluster.machines[place]) }
+        cluster.run(milliseconds: 1_500)
+        finish()
+        #expect(ask("EXISTS late", clients[4], follower) == ":0\r\n")
+        demandOneState()
+    }
+
     @Test func whatHasWrittenGoesOn() throws {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[leader]))
         #expect(ask("KV.SET-PARAMETER script-max-instructions 200000", client, leader) == "+OK\r\n")

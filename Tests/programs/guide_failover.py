@@ -1,6 +1,6 @@
 """The examples of docs/guides/failover.md, as they stand there, used by several threads at once."""
 # Needs BLMOVE MULTI WATCH KV.ONCE CL.THROTTLE
-import sys, threading
+import socket, sys, threading
 
 from tour import examples, expect, failover, hang, store, until
 
@@ -100,4 +100,29 @@ expect("profile", [example["profile"]("ada", lambda user: loads.append(user) or 
 client.set("profile:ada", "second")
 until("the cache is told", lambda: example["profile"]("ada", str) == "second", seconds=5)
 expect("loads", loads, ["ada"])
+
+# A script makes all nodes answer BUSY.
+with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as endless:
+    endless.sendall(b'EVAL "while true do end" 0\r\n')
+    until("the cache knows that it is not told", lambda: not example["told"].is_set(), seconds=20)
+    client.script_kill()
+client.publish("mails", "late")
+client.set("profile:ada", "third")
+until("the subscriber goes on", lambda: ("mails", "late") in mails, seconds=20)
+until("the cache goes on", lambda: example["told"].is_set() and example["profile"]("ada", str) == "third", seconds=20)
+
+
+def refuse(listener, error):
+    """A node that answers everything with an error."""
+    while True:
+        with listener.accept()[0] as connection:
+            while data := connection.recv(4096):
+                connection.sendall(error * data.count(b"*"))
+
+
+for error in (b"-DISKFULL this node's disk is full\r\n", b"-LOADING not yet\r\n", b"-CLUSTERDOWN no leader is known\r\n"):
+    listener = socket.create_server(("127.0.0.1", 0))
+    threading.Thread(target=guarded, args=[refuse, listener, error], daemon=True).start()
+    sys.modules["store"].nodes = iter([listener.getsockname()] + [("127.0.0.1", int(sys.argv[1]))] * 9)
+    expect(f"the next node after {error}", example["connect"](protocol=2).get("profile:ada"), "third")
 print("a queue, a counter, a bill, a lock, a subscriber and a cache")

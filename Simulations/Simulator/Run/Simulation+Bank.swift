@@ -68,7 +68,8 @@ extension Simulation {
         let work = client.random.choice(of: [0, 100, 3_000])
         if client.random.chance(1, in: 4) {
             let keys = (0..<Simulation.accounts).map { account($0) }.joined(separator: " ")
-            return send("EVAL \(Simulation.sumScript) \(Simulation.accounts) \(keys) \(work)", .bank(.sum))
+            let command = client.bank.ordinal % 2 == 0 ? "EVAL_RO" : "EVAL"
+            return send("\(command) \(Simulation.sumScript) \(Simulation.accounts) \(keys) \(work)", .bank(.sum))
         }
         let from = client.random.index(below: Simulation.accounts)
         let to = other(than: from, client)

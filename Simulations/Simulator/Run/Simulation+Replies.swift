@@ -115,7 +115,7 @@ extension Simulation {
 
     /// Whether a command, or a whole transaction, was certainly not carried out.
     func isRefusal(_ reply: Reply) -> Bool {
-        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL "]
+        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "]
         // Nothing else is wrong with what clients queue.
         if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
         return reasons.contains { reply.isError($0) || reply.isError("EXECABORT Transaction discarded because of: \($0)") }

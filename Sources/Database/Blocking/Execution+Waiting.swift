@@ -277,7 +277,7 @@ extension StateMachine {
     package func hasHandover(to client: ClientReference) -> Bool { execution.handovers.has(client) }
 
     /// Keys that somebody waits for, in the whole cluster.
-    package var awaitedKeys: Int { execution.waiters.lineCount }
+    package var awaitedKeys: Int { execution.waiters.keyCount }
     /// Those of them whose end somebody waits for, too.
     package var awaitedKeysThatAreNeeded: Int { execution.waiters.keysThatAreNeeded }
     /// Clients of a node that wait for data for a limited time.

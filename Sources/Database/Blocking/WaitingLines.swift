@@ -97,8 +97,6 @@ final class WaitingLines {
     /// By a hash of database and key.
     private var lines: [UInt64: [WaitingLine]] = [:]
     private var ready = RingBuffer<WaitingLine>()
-    /// Lines that somebody stands in.
-    private(set) var lineCount = 0
     /// Bytes of all waiters' records.
     private(set) var byteCount = 0
     /// Nodes whose clients are passed over, as nothing is heard of them.
@@ -121,6 +119,9 @@ final class WaitingLines {
 
     /// Whether clients of a node wait.
     func hasAny(of node: NodeID) -> Bool { countByNode[node] != nil }
+
+    /// Keys that somebody waits for, as whatever type. For INFO: two with one hash count once.
+    var keyCount: Int { lines.values.count { $0.contains { !$0.isEmpty } } }
 
     /// Keys whose end somebody waits for, too (XREADGROUP).
     var keysThatAreNeeded: Int {
@@ -173,19 +174,9 @@ final class WaitingLines {
         byteCount -= waiter.byteCount
     }
 
-    private func lineUp(_ waiter: Waiter) {
-        for line in waiter.lines {
-            if line.isEmpty { lineCount += 1 }
-            line.enter(waiter)
-        }
-    }
+    private func lineUp(_ waiter: Waiter) { for line in waiter.lines { line.enter(waiter) } }
 
-    private func leave(_ waiter: Waiter) {
-        for line in waiter.lines where !line.isEmpty {
-            line.leave(waiter)
-            if line.isEmpty { lineCount -= 1 }
-        }
-    }
+    private func leave(_ waiter: Waiter) { for line in waiter.lines { line.leave(waiter) } }
 
     private func hash(_ key: ByteView, _ database: Int) -> UInt64 { Base.hash(key, seed: seed &+ UInt64(database)) }
 

@@ -97,6 +97,7 @@ package final class Execution {
     @exclusivity(unchecked) var scriptLimits = ScriptLimits()
     /// Instructions that scripts may go on for before they are suspended. The node's own: no result depends on it.
     @exclusivity(unchecked) package var scriptSlice = Int.max
+    @exclusivity(unchecked) package var scriptMeter = ScriptMeter()
     /// What the log says of the script at work.
     @exclusivity(unchecked) var scriptOrders = ScriptOrders()
     /// Planted: scripts read this clock, which is not the log's.

@@ -71,6 +71,15 @@ extension Execution {
     /// The source of a script that is kept.
     func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptShelf.headBytes) }
 
+    /// Whether a command names a script or a function that is not there.
+    func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
+        switch command.fullName {
+        case "evalsha", "evalsha_ro": SHA1.hash(digits: words[1]).flatMap(script) == nil
+        case "fcall", "fcall_ro": ScriptingCommands.engine(of: self).function(words[1]) == nil
+        default: false
+        }
+    }
+
     private func scriptRecord(_ hash: [UInt8]) -> ByteView? { scriptKey(hash).withView { record(.script, $0) } }
 
     private func scriptKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "s")] + hash }

@@ -9,8 +9,12 @@ struct ScriptLimits: Equatable {
             ("script-max-bytes", { access(&$0.bytes, $1) }, 1 << 20...4 << 30),
         ]
 
+    /// What a state has that records nothing else.
     var instructions = 20_000_000
     var bytes = 256 << 20
+
+    /// Version 3 begins. Scripts can be killed from now on, and one that is stopped halfway leaves its writes: the limit becomes a last resort.
+    mutating func raiseDefault() { if instructions == ScriptLimits().instructions { instructions = 2_000_000_000 } }
 
     private static func access(_ field: inout Int, _ value: Int?) -> Int {
         if let value { field = value }
@@ -27,13 +31,28 @@ extension Execution {
         continuations.append(rest)
     }
 
+    /// Does the rest of a command now, or in the next slice where compiling has used this one up. It is then suspended with no script at work.
+    func withinSlice(_ rest: @escaping () -> Void) {
+        if scriptSlice > 0 { return rest() }
+        isSuspended = true
+        whenOver(rest)
+    }
+
+    /// Takes a step for each element, over as many slices as that needs, and then does the rest.
+    func inSlices<Element>(_ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void)
+    {
+        var left = elements
+        while scriptSlice > 0, let next = left.popFirst() { step(next) }
+        withinSlice(left.isEmpty ? rest : { [unowned self, left] in inSlices(left, step, then: rest) })
+    }
+
     /// Goes on with the suspended script, and when it is over with all that follows it, until there is another one that is suspended.
     ///
     /// - Parameter willReply: called before the script replies, if it is over.
     func goOn(_ willReply: () -> Void) {
         guard isSuspended, let scriptEngine else { return check(false, "what goes on was suspended") }
         isSuspended = false
-        scriptEngine.goOn(self, willReply)
+        if scriptEngine.isAtWork { scriptEngine.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
     }
 
@@ -57,7 +76,7 @@ extension Execution {
     /// Drops the suspended script with all that would follow it: nothing may be asked of the state any more.
     func dropSuspended() {
         if !isSuspended { return }
-        scriptEngine?.drop()
+        if let scriptEngine, scriptEngine.isAtWork { scriptEngine.drop() }
         continuations.removeAll()
         isSuspended = false
     }

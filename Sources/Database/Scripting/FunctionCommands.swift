@@ -36,37 +36,43 @@ extension ScriptingCommands {
         if !replaces && execution.library(header.name) != nil {
             return reply.error(text: "ERR Library '\(String(decoding: header.name, as: UTF8.self))' already exists")
         }
-        if let objection = load([source], execution) { return objection.withView { reply.error($0) } }
-        header.name.withView { reply.bulk($0) }
+        load([source.array], execution) { [name = header.name] objection in
+            if let objection { return objection.withView { reply.error($0) } }
+            name.withView { reply.bulk($0) }
+        }
     }
 
-    /// Loads libraries and keeps their sources: all of them, or none; returns what speaks against it.
-    private static func load(_ sources: [ByteView], _ execution: Execution) -> [UInt8]? {
+    /// Loads libraries and keeps their sources: all of them, or none. `done` gets what speaks against it, perhaps in a later slice.
+    private static func load(_ sources: [[UInt8]], _ execution: Execution, done: @escaping ([UInt8]?) -> Void) {
         let engine = engine(of: execution)
         if sources.reduce(execution.scripts.libraryByteCount, { $0 + $1.count }) > ScriptEngine.librariesBytesMax {
-            return Array(
-                "ERR the libraries would have more than \(ScriptEngine.librariesBytesMax) bytes, which is the limit".utf8)
+            return done(
+                Array("ERR the libraries would have more than \(ScriptEngine.librariesBytesMax) bytes, which is the limit".utf8))
         }
         // They must be there before something is added to them.
         _ = engine.loadedLibraries()
-        var loaded: [(FunctionLibrary, ByteView)] = []
+        let areNew = execution.clusterVersion >= .third
+        var loaded: [(library: FunctionLibrary, source: [UInt8])] = []
         var objection: [UInt8]?
-        for source in sources where objection == nil {
-            switch engine.load(source) {
+        execution.inSlices(sources[...]) { source in
+            if objection != nil { return }
+            switch source.withView({ engine.load($0, isNew: areNew) }) {
             case .success(let library): loaded.append((library, source))
             case .failure(let error): objection = error.text
             }
+        } then: { [unowned execution] in
+            objection = objection ?? engine.objection(to: loaded.map(\.library), areNew: areNew).map { Array($0.utf8) }
+            execution.inSlices(loaded[...]) { one in
+                if objection == nil { keep(one.library, one.source, engine) } else { engine.discard(one.library) }
+            } then: {
+                done(objection)
+            }
         }
-        if objection == nil { objection = engine.objection(to: loaded.map(\.0)).map { Array($0.utf8) } }
-        if let objection {
-            for (library, _) in loaded { engine.discard(library) }
-            return objection
-        }
-        for (library, source) in loaded {
-            engine.add(library)
-            execution.keepLibrary(library.name, source)
-        }
-        return nil
+    }
+
+    private static func keep(_ library: FunctionLibrary, _ source: [UInt8], _ engine: ScriptEngine) {
+        engine.add(library)
+        source.withView { engine.host.execution.keepLibrary(library.name, $0) }
     }
 
     static func functionDelete(_ execution: Execution) {
@@ -190,34 +196,39 @@ extension ScriptingCommands {
                 sources.append(try reader.string().array)
             }
         } catch { return reply.error("ERR failed loading the given functions payload") }
-        if let objection = restore(sources, policy, execution) { return objection.withView { reply.error($0) } }
-        reply.ok()
+        restore(sources, policy, execution)
     }
 
-    private static func restore(_ sources: [[UInt8]], _ policy: String, _ execution: Execution) -> [UInt8]? {
+    private static func restore(_ sources: [[UInt8]], _ policy: String, _ execution: Execution) {
+        let (engine, reply) = (engine(of: execution), execution.reply)
+        // Each has a function at least.
+        if execution.clusterVersion >= .third && sources.count > ScriptEngine.functionsMax {
+            return reply.error(text: ScriptEngine.tooManyFunctions)
+        }
         if policy == "append" {
             for source in sources {
                 var header = ScriptHeader()
                 if let objection = source.withView({ ScriptHeader.readLibrary($0, into: &header) }) {
-                    return Array(objection.utf8)
+                    return Array(objection.utf8).withView { reply.error($0) }
                 }
                 if execution.library(header.name) != nil {
-                    return Array("ERR Library \(String(decoding: header.name, as: UTF8.self)) already exists".utf8)
+                    return reply.error(text: "ERR Library \(String(decoding: header.name, as: UTF8.self)) already exists")
                 }
             }
         }
-        let before = policy == "flush" ? execution.libraryNames().map { ($0, execution.library($0)?.array ?? []) } : []
+        let before = policy == "flush" ? execution.libraryNames().map { execution.library($0)?.array ?? [] } : []
         if policy == "flush" { execution.forgetLibraries() }
-        let buffer = ByteBuffer()
-        var places: [(Int, Int)] = []
-        for source in sources {
-            places.append((buffer.count, source.count))
-            buffer.append(source)
+        load(sources, execution) { [unowned execution] objection in
+            guard let objection else { return reply.ok() }
+            // All or nothing: what was there comes back.
+            execution.inSlices(before[...]) { source in
+                if case .success(let library) = source.withView({ engine.load($0, isNew: false) }) {
+                    keep(library, source, engine)
+                }
+            } then: {
+                objection.withView { reply.error($0) }
+            }
         }
-        guard let objection = load(places.map { buffer.view.slice($0.0, $0.1) }, execution) else { return nil }
-        // All or nothing: what was there comes back.
-        for (_, source) in before { source.withView { _ = load([$0], execution) } }
-        return objection
     }
 
     static func functionKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
@@ -262,5 +273,8 @@ extension Execution {
         return libraryKey(name).withView { removeRecord(.script, $0) }
     }
 
-    func forgetLibraries() { for name in libraryNames() { _ = forgetLibrary(name) } }
+    func forgetLibraries() {
+        scriptEngine?.removeLibraries()
+        for name in libraryNames() { _ = forgetLibrary(name) }
+    }
 }

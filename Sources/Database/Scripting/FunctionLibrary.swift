@@ -22,6 +22,9 @@ struct FunctionLibrary {
 extension ScriptEngine {
     /// Of the sources of all libraries.
     static let librariesBytesMax = 16 << 20
+    /// Of all libraries, from version 3 on.
+    static let functionsMax = 10_000
+    static let tooManyFunctions = "ERR the libraries would have more than \(functionsMax) functions, which is the limit"
 
     /// All libraries in order of their names, made anew after a start.
     func loadedLibraries() -> [FunctionLibrary] {
@@ -34,7 +37,7 @@ extension ScriptEngine {
         var all: [FunctionLibrary] = []
         for (_, source) in sources {
             // One that this build can't load any more has no functions; its source stays.
-            if case .success(let library) = source.withView({ load($0) }) { all.append(library) }
+            if case .success(let library) = source.withView({ load($0, isNew: false) }) { all.append(library) }
         }
         libraries = all
         return all
@@ -59,10 +62,14 @@ extension ScriptEngine {
     }
 
     /// Runs the source of a library, which registers its functions.
-    func load(_ source: ByteView) -> Result<FunctionLibrary, LoadError> {
+    ///
+    /// - Parameter isNew: whether `newSourceLimits` count.
+    func load(_ source: ByteView, isNew: Bool) -> Result<FunctionLibrary, LoadError> {
         var header = ScriptHeader()
         if let objection = ScriptHeader.readLibrary(source, into: &header) { return .failure(LoadError(objection)) }
-        engine.limits = ScriptEngine.loadLimits
+        engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
+        host.countsRegistrations = isNew
+        host.execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
         let script: Engine.Unit
         do throws(Engine.CompileError) {
             script = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_function"))
@@ -71,6 +78,7 @@ extension ScriptEngine {
         engine.beginLibrary(seed: 0, globals: loadGlobals)
         engine.call(script.function, with: [])
         let progress = resumeLoading()
+        host.execution.scriptSlice -= engine.instructionsUsed
         var error: LoadError?
         if case .finished = progress {
             if host.registered.isEmpty { error = LoadError("ERR No functions registered") }
@@ -96,17 +104,19 @@ extension ScriptEngine {
     }
 
     /// What speaks against adding libraries in place of those of their names: two functions may not have one name.
-    func objection(to libraries: [FunctionLibrary]) -> String? {
-        let others = loadedLibraries().filter { other in !libraries.contains { $0.name == other.name } }
-        for (index, library) in libraries.enumerated() {
-            for function in library.functions {
-                for other in others + libraries[..<index] {
-                    let isTaken = other.functions.contains { known in
-                        known.name.withView { a in function.name.withView { ScriptEngine.isSame(a, $0) } }
-                    }
-                    if isTaken { return "ERR Function \(String(decoding: function.name, as: UTF8.self)) already exists" }
-                }
+    func objection(to libraries: [FunctionLibrary], areNew: Bool) -> String? {
+        let replaced = Set(libraries.map(\.name))
+        let others = loadedLibraries().filter { !replaced.contains($0.name) }
+        let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
+        if areNew && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
+        host.execution.scriptSlice -= count * 100
+        func key(_ function: ScriptFunction) -> [UInt8] { function.name.map { lowercased($0) } }
+        var taken = Set(others.flatMap(\.functions).map(key))
+        for library in libraries {
+            if let function = library.functions.first(where: { taken.contains(key($0)) }) {
+                return "ERR Function \(String(decoding: function.name, as: UTF8.self)) already exists"
             }
+            taken.formUnion(library.functions.map(key))
         }
         return nil
     }
@@ -122,9 +132,15 @@ extension ScriptEngine {
     /// Forgets a library, if there is one of the name.
     func removeLibrary(_ name: [UInt8]) {
         var all = loadedLibraries()
+        host.execution.scriptSlice -= all.count * 20
         guard let place = all.firstIndex(where: { $0.name == name }) else { return }
         discard(all.remove(at: place))
         libraries = all
+    }
+
+    func removeLibraries() {
+        for library in libraries ?? [] { discard(library) }
+        libraries = []
     }
 
     func discard(_ library: FunctionLibrary) { for unit in library.units { engine.discard(unit) } }

@@ -1,17 +1,13 @@
 import Base
 
 /// Commands that scripts have called, found by the bytes of their names: scripts call the same few again and again. No reference is counted, as the
-/// table keeps its commands.
+/// table keeps its commands. Each node has its own history, so a hit must give exactly what the table would.
 final class KnownCommands {
-    struct Found {
-        let command: Unmanaged<Command>
-        /// Whether it may write, whatever its arguments are.
-        let writes: Bool
-    }
-
     private struct Slot {
         var name: UInt64
-        var found: Found
+        /// Zero bytes in front leave `name` as it is.
+        var length: Int
+        var command: Unmanaged<Command>
     }
 
     private static let count = 64
@@ -26,20 +22,19 @@ final class KnownCommands {
 
     /// What was noted with the name; nil where nothing was, or something else since.
     @inline(__always)
-    func find(_ name: ByteView) -> Found? {
-        guard let word = KnownCommands.word(name), let slot = slots[KnownCommands.place(word)], slot.name == word else {
+    func find(_ name: ByteView) -> Unmanaged<Command>? {
+        guard let word = KnownCommands.word(name), let slot = slots[KnownCommands.place(word)], slot.name == word,
+            slot.length == name.count
+        else {
             return nil
         }
-        return slot.found
+        return slot.command
     }
 
-    /// Notes a command with a body. One whose name is long, or that has subcommands, or whose arguments decide whether it writes, isn't found.
-    func note(_ name: ByteView, _ command: Command, writes: Bool) {
-        guard let word = KnownCommands.word(name), command.words == 1, !command.isContainer,
-            command.definition.readsWithout.isEmpty
-        else { return }
-        slots[KnownCommands.place(word)] = Slot(
-            name: word, found: Found(command: Unmanaged.passUnretained(command), writes: writes))
+    /// Notes a command with a body. One whose name is long, or that has subcommands, isn't found.
+    func note(_ name: ByteView, _ command: Command) {
+        guard let word = KnownCommands.word(name), command.words == 1, !command.isContainer else { return }
+        slots[KnownCommands.place(word)] = Slot(name: word, length: name.count, command: Unmanaged.passUnretained(command))
     }
 
     /// The bytes of a name that has no more than eight.

@@ -10,6 +10,8 @@ final class ScriptEngine {
         let header: ScriptHeader
         /// The hash in digits.
         let digits: [UInt8]
+        /// Whether it is known to be within `newSourceLimits`.
+        var passesAsNew = false
 
         init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8]) {
             self.unit = unit
@@ -24,6 +26,16 @@ final class ScriptEngine {
         var limits = Limits()
         limits.instructionsMax = 20_000_000
         limits.bytesMax = 256 << 20
+        return limits
+    }()
+    /// The same for what comes from version 3 on. Neither the compiler nor a library's source can pause, so both have to end well within
+    /// an election timeout.
+    static let newSourceLimits: Limits = {
+        var limits = loadLimits
+        limits.instructionsMax = 2_000_000
+        limits.sourceBytesMax = 512 << 10
+        limits.longNumbersMax = 4096
+        limits.formatBytesMax = 1 << 16
         return limits
     }()
     /// Memory of compiled scripts, after which all are compiled anew.
@@ -46,7 +58,7 @@ final class ScriptEngine {
 
     /// Of the run that has begun and is not over: the name of the function or the hash of the script, where its reply goes, and the database that
     /// was selected before. Set in place, as to hand them on costs a short script more than its own work.
-    @exclusivity(unchecked) private var isAtWork = false
+    @exclusivity(unchecked) private(set) var isAtWork = false
     @exclusivity(unchecked) private(set) var isFunctionAtWork = false
     @exclusivity(unchecked) private var label: [UInt8] = []
     @exclusivity(unchecked) private var reply: ReplyWriter
@@ -56,7 +68,7 @@ final class ScriptEngine {
     /// Work of a collection counts in a slice, too: as much as this for each of its steps.
     private static let collectionStep = 1 << 14
     /// To compile a byte takes as long as so many instructions.
-    private static let instructionsPerByte = 10
+    static let instructionsPerByte = 10
 
     init(_ execution: Execution) {
         engine = Engine(limits: ScriptEngine.loadLimits, seed: execution.seed)
@@ -86,20 +98,28 @@ final class ScriptEngine {
 
     // MARK: scripts
 
-    /// The script of a hash, compiled if need be; nil after the error was replied.
+    /// The script of a hash, compiled if need be; nil after the error was replied, or left for the next slice.
     func script(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Script? {
-        if let known = compiled[hash] { return known }
+        let execution = host.execution
+        let known = compiled[hash]
+        if let known, known.passesAsNew { return known }
+        // The state decides which limits count, never what this node has compiled or run before.
+        let isNew = execution.clusterVersion >= .third && execution.script(hash) == nil
+        if let known, !isNew { return known }
+        forget(hash)
+        engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         var header = ScriptHeader()
         if let objection = ScriptHeader.read(source, into: &header) {
             reply.error(text: objection)
             return nil
         }
         // The compiler can't stand still in the middle, but what follows it can wait: one turn has one long source at the most.
-        host.execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
+        execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
             if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { forgetScripts() }
             let script = Script(unit, header, hash)
+            script.passesAsNew = isNew
             compiled[hash] = script
             compiledBytes += unit.bytes
             return script
@@ -107,7 +127,7 @@ final class ScriptEngine {
             let text = ByteBuffer(capacity: 128)
             text.append("ERR Error compiling script (new function): ")
             text.append(error.message)
-            reply.error(text.view)
+            execution.withinSlice { reply.error(text.view) }
             return nil
         }
     }
@@ -170,8 +190,10 @@ final class ScriptEngine {
         self.label = label
         reply = execution.reply
         database = execution.database
-        engine.limits.instructionsMax = execution.scriptLimits.instructions
-        engine.limits.bytesMax = execution.scriptLimits.bytes
+        var limits = execution.clusterVersion >= .third ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
+        limits.instructionsMax = execution.scriptLimits.instructions
+        limits.bytesMax = execution.scriptLimits.bytes
+        engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead)
         if !execution.isRead { execution.scriptOrders.scriptBegins(execution.clusterVersion) }

@@ -6,11 +6,13 @@ struct ScriptFlags: OptionSet {
 
     /// Nothing in it may write.
     static let noWrites = ScriptFlags(rawValue: 1)
+    /// It is taken while disks are short of room.
+    static let allowOOM = ScriptFlags(rawValue: 2)
 
-    /// The names, in the order in which FUNCTION LIST has them. Those about memory, stale data and slots mean nothing here: no node
-    /// refuses a script for them.
+    /// The names, in the order in which FUNCTION LIST has them. Those about stale data and slots mean nothing here: no node serves
+    /// stale data, and each has all slots.
     static let names: [(flag: ScriptFlags, name: String)] = [
-        (.noWrites, "no-writes"), (ScriptFlags(rawValue: 2), "allow-oom"), (ScriptFlags(rawValue: 4), "allow-stale"),
+        (.noWrites, "no-writes"), (.allowOOM, "allow-oom"), (ScriptFlags(rawValue: 4), "allow-stale"),
         (ScriptFlags(rawValue: 8), "no-cluster"), (ScriptFlags(rawValue: 16), "allow-cross-slot-keys"),
     ]
 

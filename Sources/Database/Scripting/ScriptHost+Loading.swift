@@ -32,9 +32,10 @@ extension ScriptHost {
                 "ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long",
                 call.heap)
         }
-        if host.registered.contains(where: { $0.name == function.name }) {
+        if !host.registeredNames.insert(function.name).inserted {
             throw raised("ERR Function already exists in the library", call.heap)
         }
+        if host.countsRegistrations { try call.charge(200 + function.name.count + (function.description?.count ?? 0)) }
         host.registered.append(function)
     }
 

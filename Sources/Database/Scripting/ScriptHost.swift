@@ -12,7 +12,7 @@ final class ScriptHost {
     /// Nothing may be written.
     private var isReadOnly = false
     private(set) var isRunning = false
-    /// Whether the script at work has carried out a command that may write.
+    /// Whether the script at work has carried out a command with the flag `write`, which PUBLISH is not.
     private(set) var hasWritten = false
     /// Words and reply of the command at work.
     private let words = ByteBuffer(capacity: 256)
@@ -20,16 +20,23 @@ final class ScriptHost {
     private let reply = ByteBuffer(capacity: 256)
     private let writers: (two: ReplyWriter, three: ReplyWriter)
     private let known = KnownCommands()
-    /// Whether the command at work has looked at data.
-    private var hasExecuted = false
+    private let works: [CommandWork]
+    /// Instructions that the command at work counts as, beyond what PING does.
+    private var commandCost = 0
+    /// Whom a script on the way of reads asks for INFO and the like.
+    weak var node: (any ScriptNode)?
 
     /// While a library is loaded: the functions that it has registered.
     private(set) var isLoading = false
     var registered: [ScriptFunction] = []
+    /// Whether they count as instructions: not in a library that was accepted before version 3.
+    var countsRegistrations = false
+    var registeredNames: Set<[UInt8]> = []
 
     init(_ execution: Execution, _ names: LuaNames) {
         self.execution = execution
         self.names = names
+        works = CommandWork.map(execution.table)
         writers = (ReplyWriter(reply, version: .two), ReplyWriter(reply, version: .three))
     }
 
@@ -41,6 +48,7 @@ final class ScriptHost {
     func endLoading() {
         isLoading = false
         registered = []
+        registeredNames = []
     }
 
     func begin(isReadOnly: Bool) {
@@ -124,12 +132,13 @@ final class ScriptHost {
         } else {
             // PING takes as long as so many instructions, a short SET as 150, and more bytes take longer.
             try call.charge(30 + host.words.count / 32)
-            host.hasExecuted = false
+            host.commandCost = 0
             if let objection = host.carryOut(host.execution) {
                 answer = try error(objection, call.heap)
             } else {
                 let reply = host.reply.view
-                try call.charge((host.hasExecuted ? 120 : 0) + reply.count / 16)
+                try call.charge(host.commandCost + reply.count / 16)
+                if host.execution.scriptSlice <= 0 { call.giveUpBudget() }
                 try call.heap.requireRoom(forString: reply.count)
                 isError = reply[0] == UInt8(ascii: "-")
                 var reader = LuaValueReader(bytes: reply, heap: call.heap, names: host.names)
@@ -148,7 +157,14 @@ final class ScriptHost {
         arguments.removeAll(over: .empty)
         for index in 0..<call.count {
             let start = words.count
-            if !call.appendBytes(index, to: words) { return "ERR Lua redis lib command arguments must be strings or integers" }
+            if let number = call[index].number, execution.clusterVersion >= .third,
+                !(number.magnitude <= 0x1p62 && Double(Int64(number)) == number)
+            {
+                try call.charge(100)
+                words.append(text: formatDouble(number))
+            } else if !call.appendBytes(index, to: words) {
+                return "ERR Lua redis lib command arguments must be strings or integers"
+            }
             arguments.append(offset: start, count: words.count - start)
         }
         arguments.rebase(words.view)
@@ -159,14 +175,14 @@ final class ScriptHost {
     private func carryOut(_ execution: Execution) -> StaticString? {
         reply.truncate(to: 0)
         if execution.clusterVersion >= .second, let found = known.find(arguments[0]) {
-            return found.command._withUnsafeGuaranteedRef { command in
+            return found._withUnsafeGuaranteedRef { command in
                 command.accepts(argumentCount: arguments.count)
-                    ? carryOut(command, writes: found.writes, execution)
+                    ? carryOut(command, execution)
                     : "ERR Wrong number of args calling Redis command from script"
             }
         }
         let command: Command
-        switch execution.table.resolve(arguments) {
+        switch execution.resolveForScript(arguments) {
         case .command(let found): command = found
         case .wrongArgumentCount: return "ERR Wrong number of args calling Redis command from script"
         case .unknownCommand, .unknownSubcommand: return "ERR Unknown Redis command called from script"
@@ -176,40 +192,71 @@ final class ScriptHost {
         {
             return "ERR This Redis command is not allowed from script"
         }
-        let writes = !command.flags.isDisjoint(with: [.write, .mayReplicate]) || command.scope == .write
         if command.body != nil {
             if command.words > 1 && !execution.isRead && command.isNodesOwn {
                 return Execution.notTheSame
             }
-            known.note(arguments[0], command, writes: writes)
-            return carryOut(command, writes: writes && command.scope(of: arguments) != .read, execution)
+            known.note(arguments[0], command)
+            return carryOut(command, execution)
         }
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && writes { return ScriptHost.onlyReads }
+        if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return ScriptHost.onlyReads }
         let writer = version == .two ? writers.two : writers.three
         switch command.fullName {
         case "select": return select(writer)
+        case "ping" where arguments.count > 2 && execution.clusterVersion >= .third:
+            return "ERR wrong number of arguments for 'ping' command"
         case "ping": arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
         case "echo": writer.bulk(arguments[1])
         case "wait": return wait(writer)
-        default: return Execution.notTheSame
+        case "cluster|keyslot": writer.integer(KeySlot.of(arguments[2]))
+        case "asking", "readonly", "readwrite":
+            if execution.clusterVersion < .third { return Execution.notTheSame }
+            writer.ok()
+        default:
+            guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
+                return Execution.notTheSame
+            }
+            // INFO takes about as long as this.
+            commandCost = 50_000
         }
         return nil
     }
 
-    private func carryOut(_ command: Command, writes: Bool, _ execution: Execution) -> StaticString? {
+    private func carryOut(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if writes {
-            if isReadOnly { return ScriptHost.onlyReads }
-            hasWritten = true
-        }
+        if isReadOnly && isRefusedToReaders(command) { return ScriptHost.onlyReads }
+        if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
-        hasExecuted = true
+        let work = works[command.index]
+        execution.scriptMeter.work = work == .none ? 0 : work.before(command, arguments, execution)
         execution.call(command, arguments.views, reply: version == .two ? writers.two : writers.three)
+        commandCost = 120
+        if !command.flags.contains(.fast) || reply.count > 256 { count(work, execution) }
         execution.deliveries.called(
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
             by: execution.isRead ? nil : execution.item.owner)
         return nil
+    }
+
+    /// Counts the work of the command that was carried out. Before version 3 it counts for the slice alone.
+    private func count(_ kind: CommandWork, _ execution: Execution) {
+        let type = reply.view[0]
+        // SORT may fail at its last element, whereas LCS refuses what would take too long.
+        if type != UInt8(ascii: "-") || kind != .pairsOfBytes {
+            // Elements take longer than the bytes of one string.
+            let work =
+                max(0, execution.scriptMeter.work + kind.after(arguments, execution))
+                + (type == UInt8(ascii: "$") ? 0 : reply.count / 4)
+            if execution.clusterVersion >= .third { commandCost += work } else { execution.scriptSlice -= work }
+        }
+        if execution.scriptMeter.isTurnLong?() == true { execution.scriptSlice = 0 }
+    }
+
+    /// From version 3 on the flags decide, as in Redis: also of PFCOUNT, and of SORT without STORE.
+    private func isRefusedToReaders(_ command: Command) -> Bool {
+        command.scope(of: arguments) == .write
+            || execution.clusterVersion >= .third && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
 
     private static let refusedByEarlierReleases: Set<String> = [
@@ -269,10 +316,15 @@ final class ScriptHost {
         SHA1.digits(of: SHA1.hash(bytes.view)).withView { call.push($0) }
     }
 
+    /// The first argument as a number. From version 3 on as Redis reads it: a string will do, and a fraction is dropped.
+    private static func setting(_ call: Call) -> Double? {
+        host(call).execution.clusterVersion < .third ? call[0].number : (try? call.integer(0)).map { Double($0) }
+    }
+
     /// `redis.log`: one line, in the log of the node that has the client.
     private static func log(_ call: inout Call) throws(Failure) {
         if call.count < 2 { throw raised("ERR redis.log() requires two arguments or more.", call.heap) }
-        guard let level = call[0].number else {
+        guard let level = setting(call) else {
             throw raised("ERR First argument must be a number (log level).", call.heap)
         }
         if !(0..<4).contains(level) { throw raised("ERR Invalid debug level.", call.heap) }
@@ -288,7 +340,7 @@ final class ScriptHost {
 
     private static func setVersion(_ call: inout Call) throws(Failure) {
         if call.count != 1 { throw raised("ERR redis.setresp() requires one argument.", call.heap) }
-        guard let number = call[0].number, number == 2 || number == 3 else {
+        guard let number = setting(call), number == 2 || number == 3 else {
             throw raised("ERR RESP version must be 2 or 3.", call.heap)
         }
         host(call).version = number == 3 ? .three : .two
@@ -297,7 +349,7 @@ final class ScriptHost {
     /// `redis.set_repl`: what a script writes is on every node, whatever it wishes for.
     private static func setReplication(_ call: inout Call) throws(Failure) {
         if call.count != 1 { throw raised("ERR redis.set_repl() requires two arguments.", call.heap) }
-        guard let flags = call[0].number, flags >= 0, flags <= 3 else {
+        guard let flags = setting(call), flags >= 0, flags <= 3 else {
             throw raised("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.", call.heap)
         }
         if flags != 3 {
@@ -309,7 +361,7 @@ final class ScriptHost {
     private static func checkPermission(_ call: inout Call) throws(Failure) {
         let host = host(call)
         if let objection = try host.takeWords(&call) { throw .value(try error(objection, call.heap)) }
-        guard case .command(let command) = host.execution.table.resolve(host.arguments) else {
+        guard case .command(let command) = host.execution.resolveForScript(host.arguments) else {
             throw raised("ERR Invalid command passed to redis.acl_check_cmd()", call.heap)
         }
         if host.execution.checksRights { try call.charge(30 + host.words.count / 32) }

@@ -32,8 +32,11 @@ struct ScriptOrders {
     private static let endedMax = 16
     /// Of the entry at work, in the order of the log, and not followed yet.
     private var heard: [(script: UInt64, order: Order)] = []
+    /// The last entry that was looked at for them.
+    var heardThrough = LogIndex.zero
 
-    mutating func entryBegins() {
+    mutating func entryBegins(_ index: LogIndex) {
+        heardThrough = index
         script = 0
         if !heard.isEmpty { heard.removeAll() }
     }
@@ -109,7 +112,7 @@ extension StateMachine {
 
     /// The suspended script, if it is in the log.
     package var scriptInLog: ScriptInLog? {
-        guard isSuspended, let open else { return nil }
+        guard isScriptSuspended, let open else { return nil }
         return ScriptInLog(entry: open.index, number: execution.scriptOrders.script)
     }
 
@@ -127,6 +130,12 @@ extension StateMachine {
         else { return nil }
         // One instruction may take several of them.
         return max(orders.stretches + 1, UInt64(engine.instructionsUsed / stretch) + 2)
+    }
+
+    /// The last entry that was looked at for orders to the one at work.
+    package var ordersHeardThrough: LogIndex {
+        get { execution.scriptOrders.heardThrough }
+        set { execution.scriptOrders.heardThrough = newValue }
     }
 
     /// Looks for orders to the entry at work in one that stands behind it in the log. Those are looked at in their order, each once.

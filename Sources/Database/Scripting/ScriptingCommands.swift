@@ -34,10 +34,12 @@ extension ScriptingCommands {
     private static func run(_ execution: Execution, isReadOnly: Bool) {
         guard let keys = keyCount(execution) else { return }
         let source = execution.arguments[1]
-        let hash = SHA1.hash(source)
+        guard let hash = hash(of: source, execution) else { return }
         let engine = engine(of: execution)
         guard let script = engine.script(hash, source, execution.reply), mayRun(script, isReadOnly, execution) else { return }
         engine.run(script, keys: keys, isReadOnly: isReadOnly)
+        // Its node has had it kept before (`ScriptRoute`).
+        if execution.isRead { return }
         // Behind the run: keeping it may forget others, and where there is no room the script itself. That is no reason not to run it.
         if execution.isSuspended {
             return execution.whenOver { [unowned execution] in _ = execution.keepScript(hash, source, isLoaded: false) }
@@ -45,10 +47,22 @@ extension ScriptingCommands {
         _ = execution.keepScript(hash, source, isLoaded: false)
     }
 
+    /// The hash of a source; nil after the error was replied for one that no version has accepted, which would take long to hash.
+    private static func hash(of source: ByteView, _ execution: Execution) -> [UInt8]? {
+        if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .third {
+            return SHA1.hash(source)
+        }
+        execution.reply.error(
+            text: "ERR Error compiling script (new function): source text of \(source.count) bytes, and "
+                + "\(ScriptEngine.newSourceLimits.sourceBytesMax) are the limit")
+        return nil
+    }
+
     /// Whoever says what a script does has to say that it only reads.
     private static func mayRun(_ script: ScriptEngine.Script, _ isReadOnly: Bool, _ execution: Execution) -> Bool {
         if !isReadOnly || script.header.byteCount == 0 || script.header.flags.contains(.noWrites) { return true }
-        execution.reply.error("ERR Can not execute a script with write flag using *_ro command.")
+        let reply = execution.reply
+        execution.withinSlice { reply.error("ERR Can not execute a script with write flag using *_ro command.") }
         return false
     }
 
@@ -74,10 +88,13 @@ extension ScriptingCommands {
 
     static func scriptLoad(_ execution: Execution) {
         let source = execution.arguments[2]
-        let hash = SHA1.hash(source)
+        guard let hash = hash(of: source, execution) else { return }
         if engine(of: execution).script(hash, source, execution.reply) == nil { return }
-        if let objection = execution.keepScript(hash, source, isLoaded: true) { return execution.reply.error(text: objection) }
-        SHA1.digits(of: hash).withView { execution.reply.bulk($0) }
+        let (objection, reply) = (execution.keepScript(hash, source, isLoaded: true), execution.reply)
+        execution.withinSlice {
+            if let objection { return reply.error(text: objection) }
+            SHA1.digits(of: hash).withView { reply.bulk($0) }
+        }
     }
 
     static func scriptExists(_ execution: Execution) {

@@ -3,24 +3,82 @@ import RESP
 
 // What nodes ask of scripts and functions.
 extension StateMachine {
-    /// Whether a command runs a script or a function that says of itself that it writes nothing, or only keeps a script. Such a command goes
-    /// through the log all the same, but whoever holds writes up need not hold it. One that isn't known here may be a moment later.
+    /// Whether a command runs a script or a function that says of itself that it writes nothing, or only keeps a script: whoever holds
+    /// writes up need not hold it. One that isn't known here may be a moment later.
     package func changesNoData(_ command: Command, _ arguments: Arguments) -> Bool {
         if !command.categories.contains(.scripting) { return false }
+        return command.fullName == "script|load" || command.runsScript && flags(command, arguments)?.contains(.noWrites) == true
+    }
+
+    /// Whether a command about scripts is refused while disks are short of room. What a script does is not known before, unless it says so.
+    package func scriptMayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
+        if !command.runsScript { return command.fullName == "script|load" }
+        return flags(command, arguments)?.isDisjoint(with: [.noWrites, .allowOOM]) ?? true
+    }
+
+    /// Whether a command that `runsScript` is known to need the log. Of one that is not known here, `route` tells when the state is up to date.
+    package func scriptMayWrite(_ command: Command, _ arguments: Arguments) -> Bool {
+        flags(command, arguments)?.contains(.noWrites) == false
+    }
+
+    /// What becomes of a script that has waited for a read index.
+    package enum ScriptRoute {
+        /// It runs on this node alone, or is not found.
+        case read
+        /// Likewise, when all nodes have its source for EVALSHA (`Notice.scriptOffered`).
+        case readWhenKept
+        /// It goes through the log after all.
+        case log
+    }
+
+    /// The route of a command that `runsScript`, by the state as it is.
+    package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
+        if scriptMayWrite(command, arguments) { return .log }
+        guard command.fullName == "eval" || command.fullName == "eval_ro", let keys = parseInteger(arguments[2]),
+            (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
+        else { return .read }
+        return clusterVersion >= .third ? .readWhenKept : .log
+    }
+
+    /// What the script of a command that `runsScript` says of itself; nil where it is not known.
+    private func flags(_ command: Command, _ arguments: Arguments) -> ScriptFlags? {
+        if command.flags.contains(.readonly) { return .noWrites }
+        let word = arguments[1]
         switch command.fullName {
-        case "eval_ro", "evalsha_ro", "fcall_ro", "script|load": return true
-        case "eval": return writesNothing(arguments[1])
-        case "evalsha": return SHA1.hash(digits: arguments[1]).flatMap { execution.script($0) }.map(writesNothing) ?? false
-        case "fcall":
-            return ScriptingCommands.engine(of: execution).function(arguments[1])?.flags.contains(.noWrites) ?? false
-        default: return false
+        case "evalsha":
+            if word.count != SHA1.byteCount * 2 { return nil }
+            if let script = execution.scriptEngine?.calledBefore(word) { return script.header.flags }
+            return SHA1.hash(digits: word).flatMap { execution.script($0) }.map(flags)
+        case "fcall": return ScriptingCommands.engine(of: execution).function(word)?.flags
+        default: return flags(of: word)
         }
     }
 
-    private func writesNothing(_ source: ByteView) -> Bool {
+    private func flags(of source: ByteView) -> ScriptFlags {
         var header = ScriptHeader()
-        return ScriptHeader.read(source, into: &header) == nil && header.flags.contains(.noWrites)
+        return ScriptHeader.read(source, into: &header) == nil ? header.flags : []
     }
+
+    /// `Notice.scriptOffered`: keeps a source as EVAL does, if it compiles.
+    func takeOfferedScript() {
+        guard clusterVersion >= .third, arguments.count == 2 else { return }
+        let (source, nobody) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
+        let hash = SHA1.hash(source)
+        if ScriptingCommands.engine(of: execution).script(hash, source, nobody) == nil { return }
+        _ = execution.keepScript(hash, source, isLoaded: false)
+        execution.withinSlice {}
+    }
+
+    /// Says whom scripts on the way of reads ask for what only their node knows.
+    package func letScriptsAsk(_ node: any ScriptNode) { ScriptingCommands.engine(of: execution).host.node = node }
+
+    /// Loads the libraries of a state that was read. That can't pause, so a node does it before it may lead.
+    package func loadLibraries() {
+        if execution.scripts.libraryCount > 0 { _ = ScriptingCommands.engine(of: execution).loadedLibraries() }
+    }
+
+    /// Whether a script is suspended, and not just a command that has compiled something.
+    package var isScriptSuspended: Bool { isSuspended && execution.scriptEngine?.isAtWork == true }
 
     /// What INFO tells of scripts and functions.
     package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
@@ -32,4 +90,9 @@ extension StateMachine {
             libraries.reduce(0) { $0 + $1.functions.count }
         )
     }
+}
+
+extension Command {
+    /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
+    package var runsScript: Bool { categories.contains(.scripting) && words == 1 }
 }

@@ -116,7 +116,7 @@ package final class StateMachine {
         execution.observedTime = time
         execution.isRead = false
         execution.entryIndex = index
-        execution.scriptOrders.entryBegins()
+        execution.scriptOrders.entryBegins(index)
         execution.random = RandomGenerator(seed: header.seed)
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
@@ -332,7 +332,7 @@ package final class StateMachine {
         user: UInt64 = 0, connection: UInt64 = 0
     ) {
         check(open == nil && !execution.isSuspended, "nobody reads in the middle of an entry")
-        check(command.scope(of: arguments) == .read && command.body != nil, "only commands of scope read are read")
+        check(command.scope(of: arguments) == .read || command.runsScript, "only commands of scope read and scripts are read")
         execution.now = time
         execution.observedTime = max(time, readTime)
         execution.random = RandomGenerator(seed: random)

@@ -30,6 +30,8 @@ package enum Notice: UInt8, Sendable {
     case nodeUnheard = 65
     /// The named clients of the sender's present run have certainly been given all messages up to this number of `changes`.
     case listenersReached = 66
+    /// The source of a script that the sender is about to run as a read, to be kept for EVALSHA. From version 3 of the cluster on.
+    case scriptOffered = 79
     /// A script may take so many stretches of instructions (`ScriptOrders`): the index of its entry, its number there, the stretches. From version 3 of the
     /// cluster on, as the next one.
     case scriptGoesOn = 80
@@ -51,6 +53,7 @@ extension StateMachine {
     func takeNotice(_ reply: ReplyWriter) {
         let item = execution.item
         guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]) else { return }
+        if notice == .scriptOffered { return takeOfferedScript() }
         if notice == .keysMissed { return takeMissedKeys() }
         if notice == .listenerNamed { return takeListenerName() }
         if notice == .firstUsers || notice == .usersLoaded { return takeUsers(areFirst: notice == .firstUsers, reply) }
@@ -90,7 +93,7 @@ extension StateMachine {
         // Orders were looked for before this entry's turn came.
         case .scriptGoesOn, .scriptEnds: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,
-            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded:
+            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered:
             return
         }
     }

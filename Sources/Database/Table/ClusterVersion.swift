@@ -29,6 +29,7 @@ extension StateMachine {
     /// An entry says that newer rules count from here on.
     func raiseVersion(to number: UInt64) {
         guard let number = UInt8(exactly: number), number > clusterVersion.rawValue else { return }
+        if clusterVersion < .third && number >= ClusterVersion.third.rawValue { execution.scriptLimits.raiseDefault() }
         setVersion(ClusterVersion(rawValue: number))
     }
 

@@ -52,6 +52,8 @@ extension Execution {
         for index in inner.words..<words.count { digest.append(Digest(words[index], seed: seed)) }
         if repeatReply(of: id, digest, reply) { return }
         let outer = reply
+        // Nothing runs, and the client is expected to load the script and try again.
+        if clusterVersion >= .third && lacksScript(inner, words) { return call(inner, words.views, reply: outer) }
         once(OnceID(id: id.array, digest: digest), outer) { call(inner, words.views, reply: $0, mayWait: mayWait) }
     }
 

@@ -7,6 +7,8 @@ struct Compiler {
     var function: FunctionBuilder
     let chunk: ByteString
     let isLibrary: Bool
+    /// How many variables of each name are in scope, in all open functions: a global is known without a search through them.
+    var namesInScope: [UnsafeMutableRawPointer: Int] = [:]
 
     /// Compiles a program to a function without parameters.
     ///
@@ -91,21 +93,26 @@ struct Compiler {
     }
 
     /// Brings the last `count` declared variables into scope.
-    func activate(_ count: Int) {
+    mutating func activate(_ count: Int) {
         for index in (function.variables.count - count)..<function.variables.count {
             function.variables[index].register = function.scope.count
             function.variables[index].start = function.code.count
             function.scope.append(index)
+            namesInScope[function.variables[index].name.object, default: 0] += 1
         }
     }
 
-    func endScope(to count: Int) {
-        while function.scope.count > count { function.variables[function.scope.removeLast()].end = function.code.count }
+    mutating func endScope(to count: Int) {
+        while function.scope.count > count {
+            let index = function.scope.removeLast()
+            function.variables[index].end = function.code.count
+            namesInScope[function.variables[index].name.object, default: 0] -= 1
+        }
     }
 
     /// Finds a variable in the function or those around it.
     mutating func variable(_ name: ByteString) throws(SyntaxError) -> Expression {
-        if let found = try find(name, in: function, isInnermost: true) { return found }
+        if namesInScope[name.object, default: 0] > 0, let found = try find(name, in: function, isInnermost: true) { return found }
         return Expression(.global, try build { builder throws(FunctionBuilder.BuildError) in try builder.constant(Value(name)) })
     }
 
@@ -134,7 +141,7 @@ struct Compiler {
         function.blocks.append(.init(variableCount: function.scope.count, isLoop: isLoop))
     }
 
-    func leaveBlock() {
+    mutating func leaveBlock() {
         let block = function.blocks.removeLast()
         endScope(to: block.variableCount)
         function.line = lexer.lastLine

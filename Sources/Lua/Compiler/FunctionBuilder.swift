@@ -128,15 +128,22 @@ final class FunctionBuilder {
         return code.count
     }
 
-    /// Appends the jumps of `other` to a list.
+    /// Adds the jumps of `other` to a list. The shorter list goes first, or a long chain of `or` would take quadratic time.
     func join(_ list: inout Int, _ other: Int) {
         if other == FunctionBuilder.noJump { return }
         if list == FunctionBuilder.noJump {
             list = other
             return
         }
-        var last = list
-        while code[last].d != FunctionBuilder.noJump { last = code[last].d }
+        var (last, otherLast) = (list, other)
+        while code[last].d != FunctionBuilder.noJump {
+            if code[otherLast].d == FunctionBuilder.noJump {
+                code[otherLast].d = list
+                list = other
+                return
+            }
+            (last, otherLast) = (code[last].d, code[otherLast].d)
+        }
         code[last].d = other
     }
 

@@ -32,6 +32,8 @@ struct Lexer {
     /// Levels of nesting that a program may have.
     static let levelsMax = 200
     var levels = 0
+    /// Numbers so far that count against `Limits.longNumbersMax`.
+    private var longNumbers = 0
 
     init(_ source: ByteView, chunk: [UInt8], heap: Heap) {
         self.source = source
@@ -211,6 +213,11 @@ struct Lexer {
         while let next = byte(), ASCIIClass.isAlphanumeric(next) || next == UInt8(ascii: "_") { place += 1 }
         guard let value = NumberText.parse(source.slice(start, place - start)) else {
             throw failure("malformed number", from: start)
+        }
+        if NumberScanner.isLong(source.slice(start, place - start)) {
+            longNumbers += 1
+            let most = heap.state.pointee.limits.longNumbersMax
+            if longNumbers > most { throw failure("more than \(most) very long, large or small numbers, which is the limit") }
         }
         number = value
         return .number

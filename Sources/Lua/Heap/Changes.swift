@@ -27,6 +27,10 @@ extension Heap {
 
     @inline(never)
     private func noteChange(_ place: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
+        // Notes don't count as the run's memory, so a loop must not add one for each assignment.
+        let header = Heap.header(object)
+        if header.pointee.flags.contains(.noted) { return }
+        if header.pointee.kind == .captured { header.pointee.flags.insert(.noted) }
         state.pointee.changes.append(.value(object, place, place.pointee))
     }
 

@@ -100,7 +100,9 @@ extension Heap {
             case .table(let table, let old):
                 if freesParts { table.dropParts(self) }
                 table.fields.pointee = old
-            case .value(_, let place, let old): place.pointee = old
+            case .value(let object, let place, let old):
+                place.pointee = old
+                Heap.header(object).pointee.flags.remove(.noted)
             case .identity(let object): Heap.header(object).pointee.identity = 0
             }
         }

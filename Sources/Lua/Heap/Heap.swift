@@ -24,6 +24,8 @@ struct ObjectFlags: OptionSet {
     static let old = ObjectFlags(rawValue: 2)
     /// Scripts may not write to the table.
     static let readOnly = ObjectFlags(rawValue: 4)
+    /// An old captured variable whose first value this run has noted.
+    static let noted = ObjectFlags(rawValue: 8)
     /// A collection has nothing to do with the object any more.
     static let settled: ObjectFlags = [.marked, .old]
     /// A write needs more than a store.

@@ -12,6 +12,10 @@ package struct Limits: Sendable {
     package var coroutineDepthMax = 200
     /// Bytes of a source text.
     package var sourceBytesMax = 16 << 20
+    /// Numbers in a source text with more than 19 digits, or whose last digit stands for a power of ten beyond ±19.
+    package var longNumbersMax = Int.max
+    /// Bytes of a format of `struct`, which is gone through without a pause.
+    package var formatBytesMax = Int.max
 
     /// A string has 32 bits for its length.
     static let stringBytesEver = 1 << 31

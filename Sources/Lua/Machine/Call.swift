@@ -71,6 +71,14 @@ package struct Call {
         heap.charge(steps: steps)
     }
 
+    /// Has the run pause where it looks next, as if its budget had been smaller. Nothing is counted.
+    package func giveUpBudget() {
+        let budget = heap.instructionsLeft - heap.state.pointee.instructionsLeft
+        if budget < 0 { return }
+        heap.state.pointee.instructionsLeft += budget + 1
+        heap.charge(steps: budget + 1)
+    }
+
     // MARK: results
 
     /// Adds a result.

@@ -21,7 +21,7 @@ import Testing
         ("return {verbatim_string={format='txt',string='hi'}}", "$2|hi"),
         ("return redis.sha1hex('abc')", "$40|a9993e364706816aba3e25717850c26c9cd0d89d"),
         ("return redis.sha1hex('')", "$40|da39a3ee5e6b4b0d3255bfef95601890afd80709"),
-        ("return redis.call('echo', 0.1)", "$19|0.10000000000000001"), ("return redis.call('echo', 1e10)", "$11|10000000000"),
+        ("return redis.call('echo', 0.1)", "$3|0.1"), ("return redis.call('echo', 1e10)", "$11|10000000000"),
         ("redis.setresp(3) return redis.call('get','none') == nil", "#t"),
     ])
     func valuesBecomeReplies(source: String, reply: String) {
@@ -121,11 +121,11 @@ import Testing
     @Test func loadedScriptsGoFirst() {
         let machine = TestMachine()
         let execution = machine.machine.execution
-        let comment = String(repeating: "-", count: 1 << 20)
-        for number in 0..<70 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
-        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 63)
+        let comment = String(repeating: "-", count: 500_000)
+        for number in 0..<140 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
+        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 134)
         #expect(machine.run(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
-        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 62)
+        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 133)
         machine.run(["script", "flush"])
         #expect(execution.scripts.byteCount == 0 && execution.scripts.loadedByteCount == 0)
     }

@@ -70,6 +70,7 @@ extension BitmapCommands {
         }
         let text = execution.text(of: entry)
         guard !asked.isBackwards, let bits = asked.bits(count: text.count) else { return execution.reply.integer(0) }
+        execution.scriptMeter.passed(bytes: bits.count / 8)
         execution.reply.integer(Bits.count(text, in: bits))
     }
 
@@ -88,7 +89,9 @@ extension BitmapCommands {
         }
         let text = execution.text(of: entry)
         guard let bits = asked.bits(count: text.count) else { return execution.reply.integer(-1) }
-        if let place = Bits.first(bit == 1, in: text, bits) { return execution.reply.integer(place) }
+        let place = Bits.first(bit == 1, in: text, bits)
+        execution.scriptMeter.passed(bytes: ((place ?? bits.upperBound) - bits.lowerBound) / 8)
+        if let place { return execution.reply.integer(place) }
         // Behind a string that is searched to its end stand zeros for ever.
         execution.reply.integer(bit == 0 && asked.end == nil ? text.count * 8 : -1)
     }

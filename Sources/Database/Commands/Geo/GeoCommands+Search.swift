@@ -50,7 +50,7 @@ extension GeoCommands {
             }
             return
         }
-        var points = points(of: source, in: shape, limit: search.takesAny ? search.count : 0)
+        var points = points(of: source, in: shape, limit: search.takesAny ? search.count : 0, &execution.scriptMeter)
         if search.order != .none || (search.count > 0 && !search.takesAny) {
             let isDescending = search.order == .descending
             points.sort {
@@ -67,12 +67,13 @@ extension GeoCommands {
     }
 
     /// All members inside the shape, or the first `limit` of them (0: no limit).
-    private static func points(of value: SortedSetValue, in shape: GeoShape, limit: Int) -> [Point] {
+    private static func points(of value: SortedSetValue, in shape: GeoShape, limit: Int, _ meter: inout ScriptMeter) -> [Point] {
         var points: [Point] = []
         let cells = shape.cells
         for index in 0..<cells.count {
             let (from, to) = cells[index].scores
             value.forEach(fromScore: from, below: to) { member, score in
+                meter.handled(elements: 1)
                 let position = GeoHash(score: score).position
                 if let distance = shape.distance(to: position) {
                     points.append(

@@ -46,10 +46,13 @@ extension ListCommands {
             if most == 1 {
                 // Where one element is wanted there is no list of places to make.
                 let place = place(of: element, in: list, backwards: wanted < 0)
+                execution.scriptMeter.passed(elements: place.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
                 if let place { list.remove(from: place, limits: limits) }
                 removed = place == nil ? 0 : 1
             } else {
                 let places = places(of: element, in: list, backwards: wanted < 0, most: most)
+                let last = places.count == most ? places.last : nil
+                execution.scriptMeter.passed(elements: last.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
                 // From the back, so that what is still to go stays where it is.
                 let descending = wanted < 0 ? places : places.reversed()
                 for place in descending { list.remove(from: place, limits: limits) }
@@ -112,9 +115,9 @@ extension ListCommands {
         if !isAfter && !arguments[2].equalsIgnoringCase("before") { return execution.syntaxError() }
         let found = execution.write(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.integer(0) }) else { return }
-        guard let pivot = place(of: PackedElement(arguments[3]), in: list, backwards: false) else {
-            return execution.reply.integer(-1)
-        }
+        let pivot = place(of: PackedElement(arguments[3]), in: list, backwards: false)
+        execution.scriptMeter.passed(elements: pivot ?? list.count)
+        guard let pivot else { return execution.reply.integer(-1) }
         list.prepare(forElements: 1, bytes: arguments[4].count, limits: execution.limits)
         list.insert(PackedElement(arguments[4]), at: isAfter ? pivot + 1 : pivot, limits: execution.limits)
         execution.changed(list, at: arguments[1])

@@ -36,6 +36,7 @@ extension ListCommands {
                 return !matches.isDone
             }
         }
+        execution.scriptMeter.passed(elements: search.isBackwards ? list.count - index : index)
         if !isOne { return reply.end(array, count: matches.count) }
         if matches.count == 0 { reply.null() }
     }

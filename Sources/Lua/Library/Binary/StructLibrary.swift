@@ -23,7 +23,11 @@ enum StructLibrary {
 
         private let isLenient: Bool
 
-        init(_ text: ByteView, _ heap: Heap, isLenient: Bool = false) {
+        init(_ text: ByteView, _ heap: Heap, isLenient: Bool = false) throws(Failure) {
+            let most = heap.state.pointee.limits.formatBytesMax
+            if text.count > most {
+                throw .value(Value(heap.makeString("format of \(text.count) bytes, and \(most) are the limit")))
+            }
             self.text = text.slice(0, text.firstIndex(of: 0) ?? text.count)
             self.heap = heap
             self.isLenient = isLenient
@@ -87,7 +91,7 @@ enum StructLibrary {
     }
 
     static func size(_ call: inout Call) throws(Failure) {
-        var format = Format(try call.string(0).view, call.heap, isLenient: true)
+        var format = try Format(call.string(0).view, call.heap, isLenient: true)
         var total = 0
         while try format.next() {
             if format.option == UInt8(ascii: "s") { throw .argument(0, "option 's' has no fixed size") }
@@ -100,7 +104,7 @@ enum StructLibrary {
     // MARK: writing
 
     static func pack(_ call: inout Call) throws(Failure) {
-        var format = Format(try call.string(0).view, call.heap)
+        var format = try Format(call.string(0).view, call.heap)
         var text = try TextBuilder(call.heap)
         do {
             var argument = 1
@@ -159,7 +163,7 @@ enum StructLibrary {
     private static let resultsMax = 7998
 
     static func unpack(_ call: inout Call) throws(Failure) {
-        var format = Format(try call.string(0).view, call.heap)
+        var format = try Format(call.string(0).view, call.heap)
         let data = try call.string(1).view
         // What is no place in the data is found below.
         var place = try call.integer(2, default: 1) &- 1

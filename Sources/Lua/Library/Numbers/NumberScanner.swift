@@ -89,7 +89,10 @@ enum NumberScanner {
 
     // MARK: base 10
 
-    private static func decimal(_ text: ByteView) -> (Double, Int)? {
+    /// Whether a number without a sign needs more than 128 bits to be rounded, which takes a hundred times as long.
+    static func isLong(_ text: ByteView) -> Bool { decimal(text) { _, _, _ in .nan }?.0.isNaN ?? false }
+
+    private static func decimal(_ text: ByteView, long: (ByteView, Int, Int) -> Double = long) -> (Double, Int)? {
         var significand: UInt64 = 0
         var first = -1
         var significant = 0
@@ -120,7 +123,7 @@ enum NumberScanner {
         if significant == 0 { return (0, end) }
         let power = written + scale
         if significant <= 19, let value = short(significand, power: power) { return (value, end) }
-        return (long(text.slice(first, place - first), count: significant, power: power), end)
+        return (long(text.slice(first, place - first), significant, power), end)
     }
 
     /// `significand * 10^power`, where 128 bits are enough to round it.

@@ -1,0 +1,84 @@
+import Base
+import RESP
+
+/// Measures the commands that scripts call.
+package struct ScriptMeter {
+    /// What the command at work has done beyond reading its arguments and writing its reply, in instructions. From version 3 on it counts
+    /// for stretches and the limit, so it comes from counts of keys, elements and bytes alone, never from how a node keeps them.
+    var work = 0
+    /// Whether the node's turn has taken long enough by its driver's clock. It only ends a slice, on which no result depends.
+    package var isTurnLong: (() -> Bool)?
+
+    /// Counts elements that a search has passed.
+    mutating func passed(elements: Int) { work &+= elements }
+    /// Counts bytes that were read or filled.
+    mutating func passed(bytes: Int) { work &+= bytes / 32 }
+    /// Counts elements that were hashed, matched, sorted or stored.
+    mutating func handled(elements: Int) { work &+= elements &* 16 }
+}
+
+/// What a command's work grows with, where its arguments and its reply don't show it. Searches that may end early count for themselves
+/// (LPOS, LREM, LINSERT, BITPOS, BITCOUNT, GEOSEARCH), and what removes elements is paid for by what added them.
+enum CommandWork {
+    case none, database, subscriptions, allKeys, smallestKey, firstKey, scan, pairsOfBytes, registers, growth, result
+
+    /// For each `Command.index` of `table`.
+    static func map(_ table: CommandTable) -> [CommandWork] {
+        var map = [CommandWork](repeating: .none, count: table.indexCount)
+        for command in table.commands {
+            for one in [command] + command.subcommands { map[one.index] = CommandWork(one.fullName) }
+        }
+        return map
+    }
+
+    private init(_ name: String) {
+        self =
+            switch name {
+            case "keys", "cluster|countkeysinslot", "cluster|getkeysinslot": .database
+            case "pubsub|channels", "pubsub|shardchannels": .subscriptions
+            case "sunion", "sunionstore", "zunion", "zunionstore", "bitop": .allKeys
+            case "sinter", "sinterstore", "sintercard", "zinter", "zinterstore", "zintercard": .smallestKey
+            case "sdiff", "sdiffstore", "zdiff", "zdiffstore", "sort", "sort_ro", "copy", "dump": .firstKey
+            case "scan", "sscan", "hscan", "zscan": .scan
+            case "lcs": .pairsOfBytes
+            case "pfcount", "pfmerge", "pfdebug", "pfselftest": .registers
+            case "setrange", "setbit", "bitfield": .growth
+            case "zrangestore", "restore": .result
+            default: .none
+            }
+    }
+
+    /// Instructions, by the state before the command.
+    func before(_ command: Command, _ words: Arguments, _ execution: Execution) -> Int {
+        func sources() -> [Int] {
+            (command.keys(in: words) ?? []).filter { $0.flags.contains(.readOnly) }.map { size(words[$0.index], execution) }
+        }
+        switch self {
+        case .none, .result: return 0
+        case .database: return execution.keyspace.count * 16
+        case .subscriptions: return execution.subscriptions.count * 16
+        case .allKeys: return sources().reduce(0, +)
+        case .smallestKey, .firstKey:
+            let sizes = sources()
+            return ((self == .firstKey ? sizes.first : sizes.min()) ?? 0) * sizes.count
+        case .scan:
+            let all = command.definition.keys.isEmpty ? execution.keyspace.count * 16 : size(words[1], execution)
+            let place = (1..<words.count - 1).last { words[$0].equalsIgnoringCase("count") }
+            return min(all / 16, max(0, Int(place.flatMap { parseInteger(words[$0 + 1]) } ?? 10))) * 16
+        case .pairsOfBytes: return min(size(words[1], execution) + 1, 1 << 24) * min(size(words[2], execution) + 1, 1 << 24) * 16
+        // PFSELFTEST has no key.
+        case .registers: return words.count == 1 ? 10_000_000 : (words.count - 1) * 4_000
+        case .growth: return -size(words[1], execution)
+        }
+    }
+
+    /// Those that are added by the state after it.
+    func after(_ words: Arguments, _ execution: Execution) -> Int {
+        self == .growth || self == .result ? size(words[1], execution) : 0
+    }
+
+    private func size(_ key: ByteView, _ execution: Execution) -> Int {
+        guard let entry = execution.keyspace.find(key) else { return 0 }
+        return entry.isString ? entry.stringCount / 32 : entry.elementCount * 16
+    }
+}

@@ -1,0 +1,24 @@
+import Base
+import RESP
+
+/// The node on which a script runs as a read. Nobody else runs that script, so it may see what only this node knows.
+package protocol ScriptNode: AnyObject {
+    /// Answers a command that only reports (INFO, COMMAND, …); false for any other.
+    func answerScript(_ command: Command, _ words: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool
+}
+
+extension Execution {
+    /// Finds the command that a script calls. A script can store an error's text, so it must see the table of its cluster's version,
+    /// also for commands that nodes answer by themselves and offer to clients at once. `ReleasedScriptTests` checks every name.
+    func resolveForScript(_ words: Arguments) -> CommandResolution {
+        if clusterVersion < .third, let name = table.find(words[0])?.fullName, name == "cluster" || name == "sentinel" {
+            return Execution.beforeThirdVersion.resolve(words)
+        }
+        return table.resolve(words)
+    }
+
+    /// CLUSTER had no subcommands, and there was no SENTINEL.
+    private static let beforeThirdVersion = CommandTable(families: [
+        [CommandDefinition("cluster", arity: -2, [.noScript], group: .cluster, since: "3.0.0", complexity: "", summary: "")]
+    ])
+}

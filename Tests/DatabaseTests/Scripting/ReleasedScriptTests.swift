@@ -1,0 +1,51 @@
+import Base
+import Database
+import Foundation
+import Testing
+
+/// A script can store whatever a command answers it, so that answer is part of what a log entry means.
+@Suite struct ReleasedScriptTests {
+    /// Calls a command with 0 to 5 arguments, and returns all that it sees.
+    private static let script = """
+        local words, seen = {unpack(ARGV)}, {}
+        for _, word in ipairs{'k', '1', '2', '3', '4', ''} do
+            seen[#seen + 1] = {{redis.pcall(unpack(words))}, (pcall(redis.acl_check_cmd, unpack(words)))}
+            words[#words + 1] = word
+        end
+        return seen
+        """
+
+    private static let file = URL(filePath: #filePath).deletingLastPathComponent().appending(
+        path: "../../peers/released-scripts.expected"
+    ).standardized
+
+    private let machines = [TestMachine(version: .first), TestMachine(version: .second)]
+
+    /// A checksum for each released version.
+    private func answers(_ name: String) -> String {
+        machines.map { machine in
+            machine.run("FLUSHALL")
+            let words = [ReleasedScriptTests.script, "0"] + name.split(separator: "|").map(String.init)
+            // The release itself answered PFCOUNT by what the node had run before.
+            let replies = (name == "pfcount" ? "" : machine.run(["EVAL_RO"] + words)) + machine.run(["EVAL"] + words)
+            return Array(replies.utf8).withView { String(decoding: SHA1.digits(of: SHA1.hash($0)).prefix(8), as: UTF8.self) }
+        }.joined(separator: " ")
+    }
+
+    /// The file was written by the release that it names, and is never written anew: a difference needs a version of the cluster.
+    @Test func everyNameAnswersAsInTheRelease() throws {
+        var released: [String: String] = [:]
+        for line in try String(contentsOf: ReleasedScriptTests.file, encoding: .utf8).split(separator: "\n")
+        where line.first != "#" {
+            let parts = line.split(separator: " ", maxSplits: 1).map(String.init)
+            released[parts[0]] = parts[1]
+            #expect(answers(parts[0]) == parts[1], "\(parts[0])")
+        }
+        for command in CommandTable.standard.commands {
+            for one in [command] + command.subcommands where released[one.fullName] == nil {
+                #expect(
+                    answers(one.fullName) == released["\(command.name)|nosuch"] ?? released["nosuch"], "\(one.fullName) is new")
+            }
+        }
+    }
+}

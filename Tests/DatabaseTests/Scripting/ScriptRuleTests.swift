@@ -1,0 +1,156 @@
+import Base
+import Testing
+
+@testable import Database
+
+/// What scripts see and what they count as: the same whatever a node ran before, and by the version of the cluster.
+@Suite struct ScriptRuleTests {
+    private func library(_ name: String, _ more: String = "") -> String {
+        "#!lua name=\(name)\nredis.register_function('\(name)', function() return 1 end) \(more)"
+    }
+
+    @Test(arguments: [ClusterVersion.second, .third]) func whatANodeRanBeforeIsNotSeen(version: ClusterVersion) {
+        let machine = TestMachine(version: version)
+        let script = "return {redis.pcall('\\0' .. ARGV[1], 'k'), redis.pcall(ARGV[1], 'k'), redis.pcall(ARGV[1], 'k', 1)}"
+        for command in CommandTable.standard.commands {
+            let cold = machine.run(["EVAL_RO", script, "0", command.name])
+            #expect(machine.run(["EVAL_RO", script, "0", command.name]) == cold, "\(command.name)")
+        }
+    }
+
+    @Test func theStateDecidesWhichLimitsASourceHas() {
+        let machine = TestMachine(version: .second)
+        let padding = "--" + String(repeating: "x", count: 512 << 10)
+        let (kept, compiled) = ("return 1" + padding, "#!lua\nreturn 2" + padding)
+        #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run(["EVAL_RO", compiled, "0"]).contains("write flag"))
+        #expect(machine.run(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
+        machine.machine.raiseVersion(to: 3)
+        for _ in ["warm", "cold"] {
+            #expect(machine.run(["EVAL", compiled, "0"]).contains("524288 are the limit"))
+            #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run("FCALL a 0") == ":1\r\n")
+            machine.machine.execution.scriptEngine = nil
+        }
+        #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("524288 are the limit"))
+        #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("524288 are the limit"))
+        #expect(machine.run(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
+        let numbers = "return {" + String(repeating: "1e20,", count: 4097) + "}"
+        #expect(machine.run(["SCRIPT", "LOAD", numbers]).contains("more than 4096 very long"))
+        func many(_ name: String) -> [String] {
+            [
+                "FUNCTION", "LOAD",
+                library(name, "local f = function() end for i = 1, 5000 do redis.register_function('\(name)' .. i, f) end"),
+            ]
+        }
+        #expect(machine.run(many("c")) == "$1\r\nc\r\n" && machine.run(many("d")).contains("more than 10000 functions"))
+    }
+
+    @Test func theThirdVersionFollowsRedis() {
+        let (old, new) = (TestMachine(version: .second), TestMachine())
+        for (script, before, now) in [
+            ("return redis.call('echo', 0.1)", "\n0.10000000000000001\r", "\n0.1\r"),
+            ("return redis.call('echo', 1e-7)", "9.9999999999999995e-08", "\n1e-7\r"),
+            ("return redis.call('echo', 1e17)", "\n100000000000000000\r", "\n100000000000000000\r"),
+            ("return redis.pcall('ping', 'a', 'b')", "$1\r", "wrong number of arguments for 'ping'"),
+            ("return redis.pcall('sort', 'k')", "*0", "Write commands are not allowed"),
+            ("return redis.pcall('pfcount', 'k')", ":0", "Write commands are not allowed"),
+            ("redis.setresp('3') return 7", "must be 2 or 3", ":7"), ("redis.log('1', 'x') return 7", "must be a number", ":7"),
+            ("return redis.pcall('cluster', 'keyslot', 'a')", "not allowed from script", ":15495"),
+            ("return redis.pcall('sentinel', 'masters')", "Unknown Redis command", "its own answer"),
+            ("return redis.pcall('readonly')", "its own answer", "+OK"),
+        ] {
+            #expect(old.run(["EVAL_RO", script, "0"]).utf8.firstRange(of: before.utf8) != nil, "\(script)")
+            #expect(new.run(["EVAL_RO", script, "0"]).utf8.firstRange(of: now.utf8) != nil, "\(script)")
+        }
+    }
+
+    @Test func theThirdVersionRaisesALimitThatNobodyHasSet() {
+        let (unset, set) = (TestMachine(version: .second), TestMachine(version: .second))
+        set.run("KV.SET-PARAMETER script-max-instructions 50000")
+        for test in [unset, set] { test.machine.raiseVersion(to: 3) }
+        #expect([unset, set].map { $0.machine.parameter("script-max-instructions") } == ["2000000000", "50000"])
+    }
+
+    @Test func onceDoesNotRememberAMissingScript() {
+        for (version, reply) in [(ClusterVersion.second, "-"), (.third, ":1")] {
+            let machine = TestMachine(version: version)
+            let calls = ["KV.ONCE 1 EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "KV.ONCE 2 FCALL a 0"]
+            for call in calls { #expect(machine.run(call).hasPrefix("-")) }
+            machine.run(["SCRIPT", "LOAD", "return 1"])
+            machine.run(["FUNCTION", "LOAD", library("a")])
+            for call in calls { #expect(machine.run(call).hasPrefix(reply)) }
+            for what in ["SCRIPT", "FUNCTION"] { machine.run([what, "FLUSH"]) }
+            for call in calls { #expect(machine.run(call).hasPrefix(reply)) }
+        }
+    }
+
+    @Test(arguments: [ClusterVersion.second, .third]) func workWithinCommandsCounts(version: ClusterVersion) {
+        let machine = TestMachine(version: version)
+        let fill = """
+            for i = 1, 200 do
+                redis.call('set', i, i) redis.call('sadd', 's', i) redis.call('geoadd', 'z', 1, i / 1e4, i)
+                redis.call('rpush', 'l', 1, 2, 3, 4, 5, 6, 7, 8, 9, 0)
+            end
+            redis.call('setbit', 'b', 8e5, 1) return redis.call('setbit', 't', 4e3, 1)
+            """
+        #expect(machine.run(["EVAL", fill, "0"]) == ":0\r\n")
+        machine.run("KV.SET-PARAMETER script-max-instructions 10000")
+        machine.scriptSlice = 8_000
+        let cheap = ["get t", "lpos l 1", "bitcount b 0 9", "setbit b 1 0", "scan 0 match x"]
+        for command in cheap + [
+            "keys *x", "scan 0 match x count 999", "sscan s 0 match x count 999", "lpos l x", "lrem l 0 x", "lrem l -1 x",
+            "linsert l before x y", "sintercard 2 s s", "sdiff s s", "zunionstore u 1 z", "zrangestore u z 0 -1",
+            "sort s limit 0 1",
+            "copy s u replace", "bitcount b", "bitpos b 1", "bitop not u b", "lcs t t len", "pfcount h i",
+            "geosearch z fromlonlat 1 0 byradius 9 km count 1",
+        ] {
+            let (before, isCheap) = (machine.suspensions, cheap.contains(command))
+            let reply = machine.run(
+                ["EVAL", "for i = 1, 8 do redis.call(unpack(ARGV)) end", "0"] + command.split(separator: " ").map(String.init))
+            #expect(version == .third && !isCheap ? reply.contains("which is the limit") : reply == "$-1\r\n", "\(command)")
+            if version == .second { #expect((machine.suspensions == before) == isCheap, "\(command)") }
+        }
+    }
+
+    @Test func theClockEndsSlicesAndChangesNothing() {
+        let (plain, timed) = (TestMachine(), TestMachine())
+        timed.machine.execution.scriptMeter.isTurnLong = { true }
+        for machine in [plain, timed] {
+            machine.run("KV.SET-PARAMETER script-max-instructions 300000")
+            machine.run([
+                "EVAL", "while true do local s = ('x'):rep(9000) redis.call('set', os.clock(), collectgarbage('count')) end", "0",
+            ])
+        }
+        #expect(plain.suspensions == 0 && timed.suspensions > 100 && plain.machine.digest() == timed.machine.digest())
+    }
+
+    @Test func loadingGoesOnInLaterSlices() {
+        let (whole, sliced) = (TestMachine(), TestMachine())
+        sliced.scriptSlice = 10
+        @discardableResult func run(_ words: [[UInt8]], pauses: Int = 1) -> [UInt8] {
+            let (before, reply) = (sliced.suspensions, whole.run(bytes: words))
+            #expect(sliced.run(bytes: words) == reply && sliced.machine.digest() == whole.machine.digest())
+            #expect(sliced.suspensions >= before + pauses)
+            return reply
+        }
+        func words(_ texts: String...) -> [[UInt8]] { texts.map { Array($0.utf8) } }
+        run(words("SCRIPT", "LOAD", "return 1"))
+        run(words("KV.ONCE", "id", "EVAL", "return return", "0"))
+        for name in ["a", "b", "c"] { run(words("FUNCTION", "LOAD", library(name))) }
+        func dump(_ machine: TestMachine) -> [UInt8] {
+            Array(machine.run(bytes: words("FUNCTION", "DUMP")).drop { $0 != 0x0A }.dropFirst().dropLast(2))
+        }
+        #expect(run(words("FUNCTION", "RESTORE") + [dump(whole)] + words("FLUSH"), pauses: 3) == Array("+OK\r\n".utf8))
+        let old = TestMachine(version: .second)
+        old.run(["FUNCTION", "LOAD", library("d", "--" + String(repeating: "x", count: 512 << 10))])
+        #expect(run(words("FUNCTION", "RESTORE") + [dump(old)] + words("FLUSH"), pauses: 4).first == UInt8(ascii: "-"))
+        #expect(sliced.run("FCALL c 0") == ":1\r\n")
+    }
+
+    @Test func aLibraryVariableComesBackAfterManyAssignments() {
+        let machine = TestMachine()
+        let source =
+            "local n = {0} redis.register_function('f', function() for i = 1, 99 do n = {n[1] + 1} collectgarbage() end return n[1] end)"
+        machine.run(["FUNCTION", "LOAD", library("a", source)])
+        for _ in 0..<3 { #expect(machine.run("FCALL f 0") == ":99\r\n") }
+    }
+}
