@@ -87,9 +87,13 @@ let package = Package(
         library(
             "Simulator", path: "Simulations/Simulator",
             ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"]),
+        library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
-            ["ArgumentParsing", "Base", "Database", "DistributedSnapshot", "Harness", "Storage", "Node", "Simulator"]),
+            [
+                "ArgumentParsing", "Base", "Database", "DistributedSnapshot", "Harness", "PlantedFaults", "Storage", "Node",
+                "Simulator",
+            ]),
 
         program(
             "kvfuzz", path: "Simulations/kvfuzz",

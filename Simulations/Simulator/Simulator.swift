@@ -13,6 +13,7 @@
 // - Machines/ and Network/: disks, clocks, streams.
 // - Clients/: what is sent, and the history of what was seen. Checkers/: who judges it.
 // - Beginnings/: runs that go on from what another run, or a snapshot of a real cluster, left.
+// - Explaining/: what makes a failed run smaller, draws it, and writes its history.
 // - Scenarios/: short histories with a written outcome (`ClusterScenario`).
 //
 // docs/internals/simulation.md lists faults and checks.

@@ -17,6 +17,12 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case stateDigest
         /// A node's term, commit index and applied index never go back in a run, and what is applied is committed.
         case progress
+        /// What a node counts as durable, on its own disk or on others, has been there.
+        case durability
+        /// A vote goes to a log that is at least as up to date, and a leader has the durable votes of a majority of the members.
+        case vote
+        /// A read is served from a state that has all that was committed when it came.
+        case readIndex
         /// The history of a key has an order that a single machine could have produced (Herlihy and Wing, 1990).
         case linearizability
         /// Every acknowledged increment or append happened once, every one of unknown outcome at most once.

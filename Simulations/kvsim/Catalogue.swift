@@ -3,63 +3,71 @@ import Simulator
 
 /// Plants each bug in turn, and counts the seeds until one breaks a promise.
 struct Catalogue {
-    /// Who is not found by so many seeds is passed over.
+    /// A bug that so many seeds don't find is a defect of the simulator.
     static let seedsMax: UInt64 = 300
-    /// Where a search begins; one bug is searched for from each of them.
-    let starts: [UInt64]
-    let request: Request
+
+    private let request: Request
+    /// Where searches begin; each bug is searched for from each of them.
+    private let starts: [UInt64]
 
     init(_ request: Request) {
         self.request = request
         starts = (0..<request.count).map { request.first + $0 * 10_000 }
     }
 
-    private struct Found {
-        var seeds: UInt64
-        var by: String
-    }
-
-    /// Prints a line for each, as it is known. Returns how many were not found.
+    /// Prints a row for each, as it is known. The exit code is 0 when all are found.
     func run(_ faults: [Fault]) -> Int32 {
-        if !request.isJSON { tell(row("bug", "seeds", "found by")) }
+        if !request.isJSON { tell("| Bug | Seeds | Found by | What it does |\n|---|--:|---|---|\n") }
         var missed = 0
+        var finders: Set<UInt64> = []
         for fault in faults {
-            let searches = starts.map { search(fault, from: $0) }
-            let seeds = searches.map { $0?.seeds ?? .max }.sorted()
-            let median = seeds[seeds.count / 2]
-            let ways = Set(searches.compactMap { $0?.by }).sorted().joined(separator: ", ")
-            if median == .max { missed += 1 }
+            let found = search(fault)
+            let median = found.count > starts.count / 2 ? "\(found[starts.count / 2].seeds)" : nil
+            let ways = Set(found.map { $0.failure.kind?.rawValue ?? "assertion" }).sorted().joined(separator: ", ")
+            if median == nil { missed += 1 }
+            if fault.switched == nil { finders.formUnion(found.map(\.failure.seed)) }
             if request.isJSON {
-                let number = median == .max ? "null" : "\(median)"
-                print("{\"bug\":\"\(fault.name)\",\"seeds\":\(number),\"by\":\"\(ways)\"}")
+                tell("{\"bug\":\"\(fault.name)\",\"seeds\":\(median ?? "null"),\"by\":\"\(ways)\"}\n")
             } else {
-                tell(row(fault.name, median == .max ? "> \(Catalogue.seedsMax)" : "\(median)", ways))
+                tell("| `\(fault.name)` | \(median ?? "> \(request.seedsMax)") | \(ways) | \(fault.effect) |\n")
             }
+        }
+        for seed in finders.sorted() where trial(nil, from: seed, count: 1).run().failure != nil {
+            return fail("seed \(seed) fails without a planted bug, too: it has found none", 1)
         }
         complain("kvsim: \(faults.count - missed) of \(faults.count) planted bugs are found\n")
         return missed == 0 ? 0 : 1
     }
 
-    private func row(_ name: String, _ seeds: String, _ by: String) -> String {
-        func pad(_ text: String, _ width: Int) -> String { text + String(repeating: " ", count: max(1, width - text.count)) }
-        return pad(name, 28) + pad(seeds, 8) + by + "\n"
+    private func trial(_ fault: Fault?, from seed: UInt64, count: UInt64) -> Trial {
+        var request = request
+        (request.fault, request.first, request.count) = (fault, seed, count)
+        return Trial(request: request)
     }
 
-    /// Runs seeds, a few more each time, until one fails.
-    private func search(_ fault: Fault, from first: UInt64) -> Found? {
-        var (done, step) = (UInt64(0), UInt64(max(request.jobs, 2)))
-        while done < Catalogue.seedsMax {
-            var part = request
-            part.fault = fault
-            part.first = first + done
-            part.count = min(step, Catalogue.seedsMax - done)
-            part.isQuiet = true
-            let outcome = Workers(part).run()
-            let found = outcome.failures.filter { fault.breaks($0.kind) }.min { $0.seed < $1.seed }
-            if let found { return Found(seeds: found.seed - first + 1, by: found.kind?.rawValue ?? "invariant") }
-            done += part.count
-            step = min(step * 2, 32)
+    /// The searches that have found it, the shortest first. They go on side by side, and only until their median is known.
+    private func search(_ fault: Fault) -> [(seeds: UInt64, failure: Failure)] {
+        var found: [UInt64: Failure] = [:]
+        var done: UInt64 = 0
+        while done < request.seedsMax, found.count <= starts.count / 2 {
+            let count = min(1 + done / 8, request.seedsMax - done)
+            var waiting = starts.filter { found[$0] == nil }
+            var pool = WorkerPool<UInt64>()
+            var outcomes: [Int: Trial.Outcome] = [:]
+            repeat {
+                while outcomes.count < request.jobs, let start = waiting.popLast() {
+                    outcomes[trial(fault, from: start + done, count: count).start(in: &pool, start)] = Trial.Outcome()
+                }
+                switch pool.next() {
+                case .line(let line, let worker): outcomes[worker]?.take(line)
+                case .ended(let start, let status, let worker):
+                    outcomes[worker]?.end(status: status)
+                    found[start] = outcomes.removeValue(forKey: worker)?.failure
+                case nil: break
+                }
+            } while !outcomes.isEmpty || !waiting.isEmpty
+            done += count
         }
-        return nil
+        return found.map { (seeds: $1.seed - $0 + 1, failure: $1) }.sorted { $0.seeds < $1.seeds }
     }
 }

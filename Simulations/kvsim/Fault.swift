@@ -1,23 +1,24 @@
 import ArgumentParsing
 import Base
+import PlantedFaults
 import Simulator
 
 /// A bug to plant: behind a switch that every build has, or in the code of a build for it.
-enum Fault: ArgumentValue, Equatable {
+enum Fault: ArgumentValue {
     case switched(PlantedFault)
-    case code(CodeFault)
+    case code(CodeBug)
 
     static let expectation = "the name of a planted bug"
 
-    /// All that this build can plant.
+    /// The catalogue of this build: the bugs in the code, or where it has none those behind switches.
     static var all: [Fault] {
-        PlantedFault.allCases.map { .switched($0) } + (CodeFault.areBuiltIn ? CodeFault.allCases.map { .code($0) } : [])
+        CodeFault.areBuiltIn ? CodeBug.all.map { .code($0) } : PlantedFault.allCases.map { .switched($0) }
     }
 
     init?(argument: String) {
         if let fault = PlantedFault(rawValue: argument) {
             self = .switched(fault)
-        } else if let fault = CodeFault(rawValue: argument) {
+        } else if let fault = CodeBug.all.first(where: { $0.name.description == argument }) {
             self = .code(fault)
         } else {
             return nil
@@ -27,9 +28,12 @@ enum Fault: ArgumentValue, Equatable {
     var name: String {
         switch self {
         case .switched(let fault): fault.rawValue
-        case .code(let fault): fault.rawValue
+        case .code(let fault): fault.name.description
         }
     }
+
+    /// What it would do to a user.
+    var effect: String { if case .code(let bug) = self { bug.effect.description } else { "" } }
 
     var argumentText: String { name }
 
@@ -44,9 +48,7 @@ enum Fault: ArgumentValue, Equatable {
     /// Lets it act in this process. False where this build lacks it.
     func plant() -> Bool {
         guard case .code(let fault) = self else { return true }
-        #if Simulation
-            CodeFault.planted = fault
-        #endif
+        CodeFault.plant(fault.name)
         return CodeFault.areBuiltIn
     }
 }

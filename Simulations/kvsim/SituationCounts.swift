@@ -1,38 +1,21 @@
-import Base
+import PlantedFaults
 
 /// How many runs met each situation.
 struct SituationCounts {
-    private var runs = [Int](repeating: 0, count: Situation.allCases.count)
+    private var runs: [String: Int] = [:]
 
-    /// How often each was met in this process.
-    static var now: [Int] {
-        #if Simulation
-            Situation.counts
-        #else
-            [Int](repeating: 0, count: Situation.allCases.count)
-        #endif
-    }
-
-    /// Adds a run, by how often it met each.
-    mutating func add(_ counts: [Int]) {
-        for (place, count) in counts.enumerated() where count > 0 && runs.indices.contains(place) { runs[place] += 1 }
-    }
+    /// Adds a run, by the names of what it met.
+    mutating func add(_ met: [String]) { for name in Set(met) { runs[name, default: 0] += 1 } }
 
     /// Whether a run met something that few of so many have met.
-    func hasRare(of counts: [Int], in total: Int) -> Bool {
-        zip(counts, runs).contains { count, runs in count > 0 && runs * 20 <= total }
-    }
+    func hasRare(of met: [String], in total: Int) -> Bool { met.contains { runs[$0, default: 0] * 20 <= total } }
 
     /// Those that no run met.
-    var missing: [Situation] { Situation.allCases.filter { runs[$0.rawValue] == 0 } }
+    var missing: [CoverageMark] { CoverageMark.all.filter { runs[$0.name] == nil } }
 
     var summary: String {
-        let met = Situation.allCases.filter { runs[$0.rawValue] > 0 }.sorted { runs[$0.rawValue] < runs[$1.rawValue] }
-        var text = "\(met.count) of \(runs.count) situations met"
-        if !met.isEmpty {
-            text += ", the rarest: " + met.prefix(5).map { "\($0) in \(runs[$0.rawValue]) runs" }.joined(separator: ", ")
-        }
-        if !missing.isEmpty { text += "; never: " + missing.map { "\($0)" }.joined(separator: ", ") }
-        return text
+        let met = runs.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map { "\($0.key) \($0.value)" }
+        return "\(met.count) of \(CoverageMark.all.count) situations met, in so many runs: " + met.joined(separator: ", ")
+            + missing.map { "\n  never \($0.name): \($0.meaning)" }.joined()
     }
 }

@@ -10,18 +10,16 @@ struct WorkerStride {
     var next: UInt64
     var step: UInt64
     var end: UInt64
-    var fault: Fault?
 
     static func fromEnvironment() -> WorkerStride? {
         guard let text = getenv(variable) else { return nil }
         let words = String(cString: text).split(separator: ",")
         let numbers = words.prefix(3).compactMap { UInt64($0) }
         if numbers.count < 3 { return nil }
-        let fault = words.count > 3 ? Fault(argument: String(words[3])) : nil
-        return WorkerStride(next: numbers[0], step: max(numbers[1], 1), end: numbers[2], fault: fault)
+        return WorkerStride(next: numbers[0], step: max(numbers[1], 1), end: numbers[2])
     }
 
-    var text: String { "\(WorkerStride.variable)=\(next),\(step),\(end)" + (fault.map { ",\($0.name)" } ?? "") }
+    var text: String { "\(WorkerStride.variable)=\(next),\(step),\(end)" }
 }
 
 /// A worker's main: runs its seeds, and marks each line for the parent. "=N V" says that variant V of seed N begins, "!K" that it broke
@@ -44,17 +42,17 @@ func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> 
     return 0
 }
 
-private func run(_ seed: UInt64, variant: UInt64, _ request: Request) throws(BeginningError) -> [Int] {
+private func run(_ seed: UInt64, variant: UInt64, _ request: Request) throws(BeginningError) -> [String] {
     // Without a buffer: a seed may stop the process.
     tell("=\(seed) \(variant)\n")
     var request = request
     request.variant = variant
-    let situations = SituationCounts.now
+
     let report = try request.simulation(seed: seed).run()
-    let found = zip(SituationCounts.now, situations).map { $0 - $1 }
-    tell((request.isJSON ? report.json : report.summary) + (variant == 0 ? "" : " (variant \(variant))") + "\n")
+    let found = Situation.takeMet()
+    tell((request.isJSON ? report.json : report.summary) + (variant == 0 || request.isJSON ? "" : " (variant \(variant))") + "\n")
     tell("~\(report.statistics.forms.text)\n")
-    tell("^" + found.map { "\($0)" }.joined(separator: " ") + "\n")
+    tell("^" + found.joined(separator: " ") + "\n")
     if let violation = report.violation { tell("!\(violation.kind.rawValue)\n") }
     return found
 }
@@ -93,7 +91,7 @@ struct Workers {
     private mutating func runAll() -> Outcome {
         let end = request.first + request.count
         let jobs = UInt64(min(UInt64(request.jobs), request.count))
-        for job in 0..<jobs { start(WorkerStride(next: request.first + job, step: jobs, end: end, fault: request.fault)) }
+        for job in 0..<jobs { start(WorkerStride(next: request.first + job, step: jobs, end: end)) }
         while let event = pool.next() {
             switch event {
             case .line(let line, let worker): take(line, worker)
@@ -117,21 +115,19 @@ struct Workers {
         } else if line.hasPrefix("~") {
             if let forms = StoredForms(text: line.dropFirst()) { outcome.forms.add(forms) }
         } else if line.hasPrefix("^") {
-            outcome.situations.add(line.dropFirst().split(separator: " ").compactMap { Int($0) })
+            outcome.situations.add(line.dropFirst().split(separator: " ").map(String.init))
         } else if line.hasPrefix("!") {
             let kind = Violation.Kind(rawValue: String(line.dropFirst()))
             if let run = seeds[worker] { outcome.failures.append(Failure(seed: run.seed, variant: run.variant, kind: kind)) }
-        } else if !request.isQuiet {
+        } else {
             tell(line + "\n")
         }
     }
 
     private mutating func ended(_ stride: WorkerStride, _ status: Int32, _ worker: Int) {
         guard status != 0, let (seed, variant) = seeds[worker] else { return }
-        if !request.isQuiet {
-            tell("seed \(seed): FAILED the process stopped (status \(status)): an invariant does not hold, see above\n")
-        }
+        tell("seed \(seed): FAILED the process stopped (status \(status)): an invariant does not hold, see above\n")
         outcome.failures.append(Failure(seed: seed, variant: variant, kind: nil))
-        start(WorkerStride(next: seed + stride.step, step: stride.step, end: stride.end, fault: stride.fault))
+        start(WorkerStride(next: seed + stride.step, step: stride.step, end: stride.end))
     }
 }

@@ -32,8 +32,12 @@ struct Request {
     var cut: CutFiles?
     var isJSON: Bool
     var jobs: Int
-    /// Prints no line for a seed.
-    var isQuiet = false
+    /// Names of `Omission`s.
+    var without: [String]
+    /// Where the history of the one seed is written.
+    var historyPath: String?
+    /// Where a search of the catalogue gives up.
+    var seedsMax: UInt64
 
     private var planted: PlantedFault? { fault?.switched }
 
@@ -44,16 +48,24 @@ struct Request {
         if let nodes { text += " --nodes \(nodes)" }
         if let duration { text += " --duration \(duration.rawValue / 1_000_000)" }
         if let fault { text += " --fault \(fault.name)" }
+        if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
         if crowd { text += " --crowd" }
         if let directory { text += " --from \(directory)" }
         return text
     }
 
-    /// The run of one seed.
-    func simulation(seed: UInt64) throws(BeginningError) -> Simulation {
+    /// What the run of one seed is like.
+    func options(seed: UInt64) -> RunOptions {
         var options = RunOptions(
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
         options.variant = variant
+        for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
+        return options
+    }
+
+    /// The run of one seed.
+    func simulation(seed: UInt64) throws(BeginningError) -> Simulation {
+        let options = options(seed: seed)
         guard let cut else { return Simulation(options) }
         var random = RandomGenerator(seed: seed)
         let beginning = try Beginning(cut.manifest, cut.parts, log: options.log, random: &random)
@@ -67,6 +79,11 @@ func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningErr
     if trace { simulation.tracer = { tell($0 + "\n") } }
     let report = simulation.run()
     print(request.isJSON ? report.json : report.summary)
+    if let path = request.historyPath {
+        guard let file = fopen(path, "w"), fputs(simulation.historyJSON, file) >= 0, fclose(file) == 0 else {
+            exit(fail("can't write '\(path)': \(String(cString: strerror(errno)))", 73))
+        }
+    }
     return report
 }
 
@@ -97,6 +114,7 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
         let variant = failure.variant == 0 ? "" : " --variant \(failure.variant)"
         complain("  again: kvsim \(failure.seed)\(variant)\(request.shape) --trace\n")
     }
+    complain("  --shrink in the place of --trace finds a smaller run, and draws it\n")
     return 1
 }
 
@@ -123,15 +141,15 @@ func kinds(_ failures: [Failure]) -> String {
 }
 
 /// Reads the cut that is asked for, and runs.
-func start(_ request: Request, trace: Bool, isCatalogue: Bool) -> Int32 {
+func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) -> Int32 {
     var request = request
     do {
         if let directory = request.directory {
             request.cut = try CutFiles(directory)
             if request.nodes != nil { return fail("--nodes can't be chosen with --from: the cut has its nodes", usageExitCode) }
         }
+        if let trial = Trial.fromEnvironment(request) { return try trial.work() }
         if let stride = WorkerStride.fromEnvironment() {
-            request.fault = stride.fault
             _ = request.fault?.plant()
             return try work(request, stride)
         }
@@ -139,6 +157,15 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool) -> Int32 {
             return fail(
                 "this build has no bugs in its code; 'swift build -c release --traits Simulation' makes one that has",
                 usageExitCode)
+        }
+        if shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
+            return fail("--shrink and --history are for one seed", usageExitCode)
+        }
+        if shrinks {
+            if request.historyPath != nil || request.isJSON {
+                return fail("--shrink prints a command line: give --history or --json to that one", usageExitCode)
+            }
+            return Shrinker.explain(request)
         }
         if isCatalogue { return Catalogue(request).run(request.fault.map { [$0] } ?? Fault.all) }
         return try run(request, trace: trace)
@@ -184,12 +211,28 @@ func main() -> Int32 {
         help:
             "Plant each bug in turn, or the one of --fault, and print after how many seeds it is found: the median of --count searches."
     )
+    let within = Option<UInt64>(
+        "within", default: Catalogue.seedsMax, help: "Seeds after which a search of --catalogue gives up.")
+    let shrink = Flag("shrink", help: "Find a smaller run that fails as this seed does, and show how it ends.")
+    let without = Option<String>(
+        "without", placeholder: "names", help: "Kinds of clients and faults to leave out, with commas between them."
+    ) { text in
+        let names = Omission.all.map(\.name)
+        return text.split(separator: ",").allSatisfy { names.contains(String($0)) }
+            ? nil : "some of " + names.joined(separator: ", ")
+    }
+    let history = Option<String>(
+        "history", placeholder: "file", help: "Write what the clients of one seed sent and saw, as JSON.")
     let json = Flag("json", help: "Print one JSON object for each seed.")
     let tool = ToolCommand<Int>(
         "kvsim", abstract: "Runs whole clusters in a simulated world, each from one seed, and checks what they promise.",
-        discussion: "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used.",
+        discussion:
+            "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written.",
         version: "kvsim 0.1.0",
-        declares: [seed, count, variant, nodes, duration, fault, crowd, from, jobs, trace, catalogue, json], action: 0)
+        declares: [
+            seed, count, variant, nodes, duration, fault, crowd, from, jobs, trace, catalogue, within, shrink, without, history,
+            json,
+        ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
         print(text, terminator: "")
@@ -201,8 +244,11 @@ func main() -> Int32 {
         let request = Request(
             first: values[seed], count: max(values[count], 1), variant: values[variant], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
-            crowd: values[crowd], directory: values[ifGiven: from], isJSON: values[json], jobs: values[jobs])
-        return start(request, trace: values[trace], isCatalogue: values[catalogue])
+            crowd: values[crowd], directory: values[ifGiven: from], isJSON: values[json], jobs: values[jobs],
+            without: values[ifGiven: without]?.split(separator: ",").map(String.init) ?? [],
+            historyPath: values[ifGiven: history], seedsMax: values[within]
+        )
+        return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])
     }
 }
 

@@ -1,56 +1,33 @@
-/// Situations that only trouble leads to. A simulation that never meets one of them says nothing about it, so it counts them.
+/// Situations that only trouble leads to. A simulation that never meets one of them says nothing about it, so it notes which it has met.
 ///
-/// Only a build with the trait `Simulation` counts; in every other one `meets` is nothing.
+/// Only a build with the trait `Simulation` does; in every other one `meets` is nothing. `Simulations/PlantedFaults` lists their names.
 @usableFromInline
-package enum Situation: Int, CaseIterable, Sendable {
-    // Consensus.
-    /// Entries are removed while their write is on its way to the disk.
-    case logCutUnderWrites
-    /// A candidate has the longer log, and an older last term.
-    case voteRefusedForTerm
-    /// A candidate has the same last term, and the shorter log.
-    case voteRefusedForLength
-    /// Reads come while a round of heartbeats is on its way.
-    case readBehindRound
-    /// A majority has an entry, but it is of an older term.
-    case olderTermNotCounted
-    /// An entry is committed by others before the leader's own disk has it.
-    case committedBeforeOwnDisk
-    /// An append brings what is known, and the log goes on behind it.
-    case appendWithinLog
-    /// A leader hears of no majority any more.
-    case leaderWithoutQuorum
-
-    // The log on disk.
-    /// Segments are let go of.
-    case segmentsLetGo
-    /// A frame waits for a segment.
-    case frameWithoutSegment
-
-    // Nodes.
-    /// Commands come to a leader that has them in an entry already.
-    case proposedAgain
-    /// Commands come for a leadership that is over.
-    case proposedToOldLeader
-    /// A command stands in the log a second time.
-    case carriedOutOnce
-    /// A read has its index, and the state is not there yet.
-    case readBeforeApply
-    /// A write waits for the reads that its connection sent before it.
-    case writeBehindReads
-    /// A read goes through the log, behind the writes of its connection.
-    case readBehindWrites
-
+package enum Situation {
     #if Simulation
-        /// How often each was met in this process, which has one thread.
-        @usableFromInline nonisolated(unsafe) package static var counts = [Int](repeating: 0, count: Situation.allCases.count)
+        /// Of this process, which has one thread.
+        @exclusivity(unchecked) nonisolated(unsafe) private static var met: [StaticString] = []
+
+        @usableFromInline
+        static func note(_ name: StaticString) {
+            if !met.contains(where: { $0.utf8Start == name.utf8Start }) { met.append(name) }
+        }
     #endif
+
+    /// The names of those that were met since the last call; one may come twice.
+    package static func takeMet() -> [String] {
+        #if Simulation
+            defer { met.removeAll() }
+            return met.map(\.description)
+        #else
+            []
+        #endif
+    }
 }
 
-/// Counts that the situation is there.
+/// Notes that the situation of this name is there.
 @inlinable @inline(__always)
-package func meets(_ situation: Situation) {
+package func meets(_ name: StaticString) {
     #if Simulation
-        Situation.counts[situation.rawValue] += 1
+        Situation.note(name)
     #endif
 }

@@ -41,6 +41,7 @@ struct ConfigurationHistory: Sendable {
         var isChanged = false
         while items.count > 1, newest.index >= index {
             items.removeLast()
+            meets("changeUndone")
             isChanged = true
         }
         return isChanged

@@ -88,6 +88,7 @@ package struct Progress: Sendable {
         answer = old.answer
         isReturning = old.isReturning
         isLeaving = old.isLeaving
+        if isPlanted("keepMatchIndex") { matchIndex = min(old.matchIndex, nextIndex.previous) }
         inFlight = old.inFlight
         inFlight.removeAll(keepingCapacity: true)
         lastHeard = now

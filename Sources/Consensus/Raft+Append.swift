@@ -7,7 +7,9 @@ extension Raft {
         let last = LogIndex(append.previousIndex.rawValue + UInt64(append.entries.count))
         check(append.entries.last.map { $0.index == last } ?? true, "an append's entries follow its previous index")
         // What is committed here matches every leader's log (leader completeness), the part in the base included.
-        if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm {
+        if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm,
+            append.previousIndex > log.lastIndex || !isPlanted("skipPreviousTerm")
+        {
             let limit = min(log.lastIndex, LogIndex(max(append.previousIndex.rawValue, 1) - 1))
             let hint = log.lastIndex(notAfter: limit, termAtMost: append.previousTerm)
             if hint < commitIndex, options.faults.isEmpty {
@@ -18,8 +20,11 @@ extension Raft {
             return
         }
         guard take(append.entries) else { return }
-        commit(through: min(append.commitIndex, isPlanted(.commitUnmatched) ? log.lastIndex : last))
-        acknowledge(through: last, round: append.readRound, to: leader)
+        hold(
+            last <= commitIndex || log.term(at: last) == append.entries.last?.term ?? append.previousTerm,
+            "the log is the leader's as far as it is acknowledged")
+        commit(through: min(append.commitIndex, isPlanted("commitUnmatched") ? log.lastIndex : last))
+        acknowledge(through: isPlanted("acknowledgeWholeLog") ? log.lastIndex : last, round: append.readRound, to: leader)
     }
 
     /// Adds what the log does not have, cutting it back where it differs (steps 3 and 4).
@@ -34,7 +39,7 @@ extension Raft {
             if entry.index > log.lastIndex { break }
             if entry.index > commitIndex, log.term(at: entry.index) != entry.term {
                 cutLog(from: entry.index)
-                isGroupChanged = configurations.cut(from: entry.index)
+                if !isPlanted("keepCutConfiguration") { isGroupChanged = configurations.cut(from: entry.index) }
                 break
             }
             if entry.index > log.baseIndex, log.term(at: entry.index) != entry.term, options.faults.isEmpty {
@@ -43,8 +48,8 @@ extension Raft {
             }
             position += 1
         }
-        if let last = entries.last, position == entries.count, last.index < log.lastIndex { meets(.appendWithinLog) }
-        if isPlanted(.cutBehindAppend), let last = entries.last, position == entries.count,
+        if let last = entries.last, position == entries.count, last.index < log.lastIndex { meets("appendWithinLog") }
+        if isPlanted("cutBehindAppend"), let last = entries.last, position == entries.count,
             max(last.index, commitIndex) < log.lastIndex
         {
             cutLog(from: max(last.index, commitIndex).next)
@@ -66,6 +71,7 @@ extension Raft {
     /// only that this member still follows.
     private mutating func acknowledge(through last: LogIndex, round: UInt64, to leader: NodeID) {
         if !mayAcknowledge {
+            meets("acknowledgementWithheld")
             withheld = max(last, withheld ?? .zero)
             return send(.heartbeatResponse(readRound: 0), to: leader)
         }

@@ -20,8 +20,10 @@ extension Raft {
     /// No leader was heard for an election timeout, or the campaign had no result.
     mutating func electionTimedOut() {
         check(role != .leader, "a leader has no election timeout")
-        if role == .candidate, !selfAnswer {
-            // The disk is slower than the timeout. Another term would only give it more to write.
+        if isWritingVote || leader == nil && mustWait(through: .zero) {
+            meets("timeoutUnderVote")
+            // The disk is slower than the timeout. Another term would only give it more to write. Who only writes a term that
+            // it has heard of waits, too: the candidate of that term may still be writing its own.
             electionDeadline = clock + electionDelay()
         } else if configuration.isVoter(options.id), mayVote {
             becomePreCandidate()
@@ -29,6 +31,17 @@ extension Raft {
             become(.follower, leader: nil)
             electionDeadline = clock + electionDelay()
         }
+    }
+
+    /// Whether a vote of this member, for itself or another, is still on its way to the disk: that election has not had its chance yet.
+    private var isWritingVote: Bool {
+        vote != nil && leader == nil && mustWait(through: role == .candidate ? log.lastIndex : .zero)
+    }
+
+    /// Term and vote have taken so long to become durable. The other disks may need as long, for a write in hand and then for a vote.
+    mutating func allowForDisks(_ writeTime: Nanoseconds) {
+        guard leader == nil else { return }
+        electionDeadline = max(electionDeadline, clock) + Nanoseconds(2 * min(writeTime, options.electionTimeoutMax).rawValue)
     }
 
     /// Whether this member takes the group to have a leader that works: then it helps nobody to unseat it. A leader that
@@ -56,6 +69,7 @@ extension Raft {
             withheld = nil
         }
         if self.role != role || self.leader != leader { pending.statusChanged = true }
+        if role != .preCandidate { votesSoFar = nil }
         self.role = role
         self.leader = leader
     }
@@ -78,6 +92,7 @@ extension Raft {
 
     /// Asks whether it would be elected, without disturbing anybody by a new term.
     private mutating func becomePreCandidate() {
+        if role == .candidate, selfAnswer { votesSoFar = [options.id] + progress.filter { $0.answer == true }.map(\.peer) }
         become(.preCandidate, leader: nil)
         isTransferCampaign = false
         beginCampaign()
@@ -107,7 +122,9 @@ extension Raft {
     }
 
     private mutating func beginCampaign() {
-        for position in progress.indices { progress[position].answer = nil }
+        for position in progress.indices where role != .candidate || !isPlanted("keepPreVotes") {
+            progress[position].answer = nil
+        }
         if urgency > 0 { urgency -= 1 }
         electionDeadline = clock + electionDelay()
     }
@@ -137,7 +154,7 @@ extension Raft {
         return configuration.isQuorum { node in
             if node == id { return own }
             guard let position = peers.position(of: node) else { return false }
-            return peers[position].answer == true
+            return peers[position].answer == true || isPlanted("countRefusal") && peers[position].answer != nil
         }
     }
 
@@ -145,7 +162,7 @@ extension Raft {
 
     mutating func receivePreVoteRequest(_ request: Message.VoteRequest, from peer: NodeID, campaignTerm: Term) {
         let isGranted =
-            campaignTerm > term && !trustsLeader && mayVote
+            campaignTerm > term && !trustsLeader && mayVote && !isWritingVote
             && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         // A granted answer carries the term that it is for, a refusal this member's own (etcd does the same).
         pending.messages.append(
@@ -162,7 +179,7 @@ extension Raft {
         let isFree = vote == peer || (vote == nil && leader == nil)
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
-                meets(request.lastTerm == log.lastTerm ? .voteRefusedForLength : .voteRefusedForTerm)
+                if request.lastTerm == log.lastTerm { meets("voteRefusedForLength") } else { meets("voteRefusedForTerm") }
             }
             send(.voteResponse(granted: false), to: peer)
             return
@@ -189,9 +206,22 @@ extension Raft {
     }
 
     mutating func receiveVoteResponse(granted: Bool, from peer: NodeID) {
+        if granted, let votes = votesSoFar { return countLateVotes(votes + [peer]) }
         guard role == .candidate else { return }
         record(granted, from: peer)
         if isElected { becomeLeader() }
+    }
+
+    /// A vote holds for its whole term. Without those that come after the timeout, voters with disks slower than it could elect nobody.
+    private mutating func countLateVotes(_ votes: [NodeID]) {
+        check(
+            role == .preCandidate && vote == options.id, "late votes are for a candidate that has only asked for pre-votes since")
+        votesSoFar = Configuration.sortedOnce(votes)
+        guard configuration.isQuorum({ votes.contains($0) }) else { return }
+        meets("electedByLateVotes")
+        become(.candidate, leader: nil)
+        for position in progress.indices { progress[position].answer = votes.contains(progress[position].peer) }
+        becomeLeader()
     }
 
     private mutating func record(_ granted: Bool, from peer: NodeID) {
@@ -215,6 +245,7 @@ extension Raft {
         become(.leader, leader: options.id)
         urgency = 0
         termStart = log.lastIndex.next
+        canServe = isPlanted("serveTooSoon")
         for position in progress.indices { progress[position].reset(nextIndex: termStart, now: clock) }
         rankVoters()
         uncommittedBytes = 0
@@ -236,6 +267,7 @@ extension Raft {
     private mutating func endLeadership() {
         check(role == .leader, "only a leadership ends")
         pending.becameLeader = false
+        canServe = false
         transfer = nil
         leaderCheckAt = .never
         failOwnReads()
@@ -251,7 +283,8 @@ extension Raft {
             return now - peers[position].lastHeard < limit
         }
         if !active {
-            meets(.leaderWithoutQuorum)
+            meets("leaderWithoutQuorum")
+            if isPlanted("forgetVoteAtStepDown") { vote = nil }
             becomeFollower(term: term, leader: nil)
         }
     }
@@ -260,7 +293,7 @@ extension Raft {
 
     /// The channel to the leader was lost, or replaced. Requests on it will not be answered.
     mutating func followerLostChannel(isConnected: Bool) {
-        failForwardedReads()
+        if !isPlanted("keepReadsOfLostLink") { failForwardedReads() }
         leaderChannelLost = !isConnected
         if isConnected {
             urgency = 0

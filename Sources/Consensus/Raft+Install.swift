@@ -37,6 +37,7 @@ extension Raft {
             acknowledgeInstall(through: min(index, commitIndex))
             return .notNeeded
         }
+        if !writes.isEmpty { meets("installUnderWrites") }
         let isKept = log.term(at: index) == entryTerm
         if isKept {
             log.compact(through: index)
@@ -44,6 +45,7 @@ extension Raft {
             durableIndex = max(durableIndex, index)
             writtenIndex = max(writtenIndex, index)
         } else {
+            if log.lastIndex >= index { meets("installOverLongerLog") }
             log.restart(behind: index, term: entryTerm)
             // Whatever was on its way is no part of the log any more, and the state file is durable.
             for position in writes.indices { writes[position].lastIndex = index }
@@ -60,6 +62,8 @@ extension Raft {
             followConfigurations()
         }
         check(durableIndex <= writtenIndex && writtenIndex <= log.lastIndex, "what is durable is in the log")
+        check(log.baseIndex == index && log.baseTerm == entryTerm, "the log goes on behind what is installed")
+        check(durableIndex >= index, "what is installed is durable")
         acknowledgeInstall(through: index)
         return isKept ? .kept : .restarted
     }
@@ -74,7 +78,7 @@ extension Raft {
     mutating func receiveInstall(_ index: LogIndex, _ entryTerm: Term, from leader: NodeID) {
         check(role == .follower && self.leader == leader, "state files come from the leader that is followed")
         // An entry that agrees with the leader's agrees in all before it, and these are committed: nothing has to be sent.
-        if log.term(at: index) == entryTerm { commit(through: index) }
+        if log.term(at: index) == entryTerm || isPlanted("installByIndex") && index <= log.lastIndex { commit(through: index) }
         if index <= commitIndex {
             acknowledgeInstall(through: index)
         } else {

@@ -71,6 +71,16 @@ extension Raft {
 
     /// A promise can be given now.
     private mutating func keep(_ message: Message) {
+        check(message.term == term && savedHardState.term == term, "a promise is of the term that was written")
+        switch message.body {
+        case .appendResponse(let response):
+            guard case .accepted(let index) = response.outcome else { break }
+            hold(index <= durableIndex, "what is acknowledged is durable")
+        case .installSnapshotResponse(let index, _): hold(index <= durableIndex, "what is acknowledged is durable")
+        case .voteResponse:
+            hold(savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a vote that is given is durable")
+        default: break
+        }
         if message.to == options.id {
             check(message.body == .voteResponse(granted: true), "a member promises itself its vote only")
             selfVoteIsDurable()
@@ -90,12 +100,15 @@ extension Raft {
         check(entries.last.map { $0.index == log.lastIndex } ?? true, "a write reaches the end of the log")
         lastSequence += 1
         pending.persist = RaftEffects.Persist(
-            sequence: lastSequence, hardState: isHardStateNew ? hardState : nil, entries: entries,
-            commitHint: commitIndex)
+            sequence: lastSequence,
+            hardState: isHardStateNew && !(isPlanted("writeTermOnly") && term == savedHardState.term) ? hardState : nil,
+            entries: entries,
+            commitHint: isPlanted("hintWholeLog") ? log.lastIndex : commitIndex)
         writes.append(Write(sequence: lastSequence, lastIndex: log.lastIndex))
         if isHardStateNew {
             savedHardState = hardState
             hardStateSequence = lastSequence
+            hardStateWrittenAt = clock
         }
         writtenIndex = log.lastIndex
         if options.faults.contains(.acknowledgeBeforeSync) { completeWrites(through: lastSequence) }
@@ -105,18 +118,20 @@ extension Raft {
     /// asked for them asks again.
     private mutating func completeWrites(through sequence: UInt64) {
         guard sequence > durableSequence else { return }
+        if durableSequence < hardStateSequence, hardStateSequence <= sequence { allowForDisks(clock - hardStateWrittenAt) }
         durableSequence = sequence
         var completed = 0
         while completed < writes.count, writes[completed].sequence <= sequence { completed += 1 }
         check(completed > 0, "a write that completes was on its way")
         let before = durableIndex
-        durableIndex = max(durableIndex, writes[completed - 1].lastIndex)
+        durableIndex = max(durableIndex, writes[(isPlanted("completeAllWrites") ? writes.count : completed) - 1].lastIndex)
         check(durableIndex <= writtenIndex, "what is durable was written")
         writes.removeFirst(completed)
 
         var kept = 0
         while kept < promises.count, promises[kept].sequence <= sequence { kept += 1 }
         if kept > 0 {
+            if promises[0].message.term != term { meets("promiseOutdated") }
             let due = promises[..<kept]
             promises.removeFirst(kept)
             for promise in due where promise.message.term == term { keep(promise.message) }
@@ -127,12 +142,15 @@ extension Raft {
     /// Cuts the log back, and with it what the writes on their way count for (the story above).
     mutating func cutLog(from index: LogIndex) {
         hold(index > commitIndex, "a committed entry is never removed")
-        if !writes.isEmpty { meets(.logCutUnderWrites) }
+        check(role == .follower, "only a follower's log is cut")
+        if !writes.isEmpty { meets("logCutUnderWrites") }
         log.truncate(from: index)
         let last = log.lastIndex
         writtenIndex = min(writtenIndex, last)
-        if !isPlanted(.durableAfterCut) { durableIndex = min(durableIndex, last) }
-        for position in writes.indices { writes[position].lastIndex = min(writes[position].lastIndex, last) }
+        if !isPlanted("durableAfterCut") { durableIndex = min(durableIndex, last) }
+        for position in writes.indices where !isPlanted("writesOutliveCut") {
+            writes[position].lastIndex = min(writes[position].lastIndex, last)
+        }
         // Changes nothing but where a bug is planted.
         commitIndex = min(commitIndex, last)
     }

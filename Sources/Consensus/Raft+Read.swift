@@ -34,7 +34,8 @@ extension Raft {
     mutating func receiveReadGrant(_ id: UInt64, index: LogIndex, wall: WallTime) {
         for place in reads.forwarded.indices where reads.forwarded[place] == id {
             reads.forwarded.remove(at: place)
-            pending.readable.append(.init(id: id, index: index, wall: wall))
+            pending.readable.append(
+                .init(id: id, index: isPlanted("readAtOwnCommit") ? min(index, commitIndex) : index, wall: wall))
             return
         }
     }
@@ -46,8 +47,8 @@ extension Raft {
     mutating func beginReadRound() {
         check(role == .leader, "only a leader confirms reads")
         if reads.isFlying {
-            if !reads.gathering.isEmpty { meets(.readBehindRound) }
-            if isPlanted(.joinFlyingRound) {
+            if !reads.gathering.isEmpty { meets("readBehindRound") }
+            if isPlanted("joinFlyingRound") {
                 reads.flying += reads.gathering
                 reads.gathering.removeAll()
             }
@@ -59,7 +60,7 @@ extension Raft {
         swap(&reads.flying, &reads.gathering)
         reads.round += 1
         reads.isFlying = true
-        reads.index = commitIndex
+        reads.index = isPlanted("readAtApplied") ? appliedIndex : commitIndex
         reads.askedAll = !options.thrifty
         reads.askAllAt = clock + options.readPatience
         endRoundIfConfirmed()
@@ -88,9 +89,9 @@ extension Raft {
         guard reads.isFlying else { return }
         let (id, round, peers) = (options.id, reads.round, progress)
         let confirmed = configuration.isQuorum { node in
-            if node == id || isPlanted(.readWithoutRound) { return true }
+            if node == id || isPlanted("readWithoutRound") { return true }
             guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
-            return peers[position].roundConfirmed >= round
+            return peers[position].roundConfirmed + (isPlanted("previousRoundCounts") ? 1 : 0) >= round
         }
         guard confirmed else { return }
         check(reads.index <= commitIndex, "a read index is committed")
@@ -120,6 +121,7 @@ extension Raft {
 
     /// The leadership ends: fails the requests of this member. Other members learn of it by the next term or leader.
     mutating func failOwnReads() {
+        if reads.isFlying { meets("readsOfDeposedLeader") }
         for request in reads.flying where request.origin == options.id { pending.failedReads.append(request.id) }
         for request in reads.gathering where request.origin == options.id { pending.failedReads.append(request.id) }
         reads.flying.removeAll(keepingCapacity: true)

@@ -16,7 +16,7 @@ extension Raft {
             // Whoever is in the group says so too; a member that was removed must not end a leadership.
             if message.body.isAnswer, position(of: message.from) == nil { return }
             guard enter(message) else { return }
-        } else if message.term < term {
+        } else if message.term < term, !(isPlanted("takeStaleAnswers") && message.body.isAnswer) {
             answerStale(message)
             return
         }

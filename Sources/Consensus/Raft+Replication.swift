@@ -21,7 +21,7 @@ extension Raft {
     mutating func advanceCommit() {
         check(role == .leader, "only a leader counts copies")
         // The closure holds on to single values: with `self` in it, the whole member would be copied for each entry.
-        let (id, durable, peers) = (options.id, isPlanted(.countUnwritten) ? log.lastIndex : durableIndex, progress)
+        let (id, durable, peers) = (options.id, isPlanted("countUnwritten") ? log.lastIndex : durableIndex, progress)
         let index = configuration.quorumIndex { node in
             if node == id { return durable }
             guard let position = peers.position(of: node) else { return .zero }
@@ -29,10 +29,10 @@ extension Raft {
         }
         guard index > commitIndex else { return }
         if log.term(at: index) == term || options.faults.contains(.commitOlderTermByCounting) {
-            if index > durableIndex { meets(.committedBeforeOwnDisk) }
+            if index > durableIndex { meets("committedBeforeOwnDisk") }
             commit(through: index)
         } else {
-            meets(.olderTermNotCounted)
+            meets("olderTermNotCounted")
         }
     }
 
@@ -56,7 +56,7 @@ extension Raft {
             }
         case .replicate:
             while progress[position].inFlight.count
-                < (isPlanted(.halfWindow) ? (options.inFlightMax + 1) / 2 : options.inFlightMax),
+                < (isPlanted("halfWindow") ? (options.inFlightMax + 1) / 2 : options.inFlightMax),
                 progress[position].nextIndex <= log.lastIndex, mustSendNow(position)
             {
                 let next = progress[position].nextIndex
@@ -133,8 +133,8 @@ extension Raft {
 
     mutating func sendHeartbeat(to position: Int) {
         // A peer that comes back with an older copy may have other entries there; it says so with its first answer, which may still be on its way.
-        let isKnown = progress[position].isProven && !isPlanted(.commitUnproven)
-        let known = isKnown ? min(commitIndex, progress[position].matchIndex) : isPlanted(.commitUnproven) ? commitIndex : .zero
+        let isKnown = progress[position].isProven && !isPlanted("commitUnproven")
+        let known = isKnown ? min(commitIndex, progress[position].matchIndex) : isPlanted("commitUnproven") ? commitIndex : .zero
         send(.heartbeat(.init(commitIndex: known, readRound: roundFor(position))), to: progress[position].peer)
         progress[position].lastSent = clock
         noteCommitSent(known, to: position)
@@ -205,7 +205,9 @@ extension Raft {
     mutating func receiveInstallResponse(index: LogIndex, succeeded: Bool, from position: Int) {
         guard progress[position].state == .stateFile, index >= progress[position].stateFileIndex else { return }
         hold(!succeeded || index <= log.lastIndex, "a follower acknowledges what its leader has")
-        if succeeded { progress[position].matchIndex = max(progress[position].matchIndex, index) }
+        if succeeded || isPlanted("countFailedInstall") {
+            progress[position].matchIndex = max(progress[position].matchIndex, index)
+        }
         progress[position].becomeProbe()
         // After a failure not at once again, but with the next look after lost messages.
         if !succeeded { progress[position].probeSentAt = clock }
@@ -236,8 +238,9 @@ extension Raft {
 
     /// The entries that `effects.loads` asked for can't be read now. Asked again later.
     package mutating func loadFailed(for peer: NodeID) {
+        meets("loadFailed")
         guard let position = position(of: peer) else { return }
-        progress[position].isLoading = false
+        if !isPlanted("loadForEver") { progress[position].isLoading = false }
         guard role == .leader, progress[position].state == .replicate else { return }
         progress[position].becomeProbe()
         progress[position].probeSentAt = clock

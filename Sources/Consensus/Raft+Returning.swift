@@ -88,7 +88,7 @@ extension Raft {
         progress[position].readmissionIndex = nil
         guard role == .leader else { return }
         if isReturning {
-            progress[position].forget(lastIndex: log.lastIndex)
+            if !isPlanted("keepMatchOfReturning") { progress[position].forget(lastIndex: log.lastIndex) }
             progress[position].readmissionIndex = appendOwn(.empty, [])
         } else {
             advanceCommit()
@@ -117,6 +117,7 @@ extension Raft {
         guard isReturning, index <= durableIndex, log.term(at: index) == term || index <= log.baseIndex else { return }
         isReturning = false
         if vote == nil { vote = leader }
+        meets("readmitted")
         pending.isWholeAgain = true
         for peer in progress { send(.standing(isReturning: false), to: peer.peer) }
     }

@@ -15,9 +15,6 @@ extension Raft {
         log.entries(from: first, through: last)
     }
 
-    /// Leads, and an entry of its own term has committed: it knows what is committed (docs/design.md, 4.4).
-    package var canServe: Bool { role == .leader && (commitIndex >= termStart || isPlanted(.serveTooSoon)) }
-
     /// The peers as the leader sees them, by id; empty on other members.
     package var peers: [PeerStatus] {
         guard role == .leader else { return [] }
@@ -40,4 +37,7 @@ extension Raft {
         }
         return deadline
     }
+
+    /// `nextDeadline` for an owner that keeps the member in a class: a mutating call is made in place, any other on a copy.
+    @inline(never) package mutating func nextDeadlineInPlace() -> Instant { nextDeadline }
 }

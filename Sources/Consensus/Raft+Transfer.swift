@@ -43,7 +43,7 @@ extension Raft {
 
     /// Gives up after an election timeout: the target may be dead.
     mutating func expireTransfer() {
-        if let transfer, clock >= transfer.deadline { self.transfer = nil }
+        if let transfer, clock >= transfer.deadline, !isPlanted("transferForEver") { self.transfer = nil }
     }
 
     /// The leader wants this member to take over, and made sure that it has everything.

@@ -45,6 +45,8 @@ package struct Raft: Sendable {
     var urgency = 0
     /// This member's vote for itself is durable and counts.
     var selfAnswer = false
+    /// Who has voted for this member in `term`, while it already asks for pre-votes for the next one; nil otherwise.
+    var votesSoFar: [NodeID]?
     /// The campaign was asked for by the leader.
     var isTransferCampaign = false
     /// It came back with less than it had (`Raft+Returning`).
@@ -66,6 +68,8 @@ package struct Raft: Sendable {
     var lastSequence: UInt64 = 0
     var durableSequence: UInt64 = 0
     var hardStateSequence: UInt64 = 0
+    /// When that one was handed out.
+    var hardStateWrittenAt = Instant(nanoseconds: 0)
     /// Writes handed out and not yet durable, oldest first.
     var writes: [Write] = []
     package internal(set) var durableIndex: LogIndex
@@ -75,6 +79,9 @@ package struct Raft: Sendable {
     // MARK: Leadership
     /// The first entry of this leadership.
     package internal(set) var termStart = LogIndex.zero
+    /// Leads, and an entry of its own term has committed: it knows what is committed (docs/design.md, 4.4). Stored, as the owner asks several
+    /// times a turn, and a computed property would have the whole member copied for each.
+    package internal(set) var canServe = false
     /// When quorum, heartbeats and lost messages are looked after next.
     var leaderCheckAt = Instant.never
     /// Payload bytes of the entries above `commitIndex`.
@@ -234,6 +241,8 @@ package struct Raft: Sendable {
         guard index > commitIndex else { return }
         check(index <= log.lastIndex, "what is committed is in the log")
         if role == .leader {
+            hold(index >= termStart, "a leader commits by an entry of its own term")
+            if index >= termStart { canServe = true }
             var next = commitIndex
             while next < index {
                 next = next.next
@@ -251,6 +260,9 @@ package struct Raft: Sendable {
             check(false, "entries that are not applied stay in memory")
             return
         }
+        check(
+            entries.first?.index == handedIndex.next && entries.last?.index == commitIndex,
+            "what is committed is handed out once, in order")
         pending.committed.append(contentsOf: entries)
         handedIndex = commitIndex
     }

@@ -74,8 +74,8 @@ package struct RaftLog: Sendable {
 
     /// Whether a log that ends with `index` and `term` is at least as up to date as this one (paper, section 5.4.1).
     package func isUpToDate(index: LogIndex, term: Term) -> Bool {
-        if isPlanted(.longerLogWins) && index > lastIndex { return true }
-        return term > lastTerm || (term == lastTerm && index >= lastIndex)
+        if isPlanted("longerLogWins") && index > lastIndex { return true }
+        return term > lastTerm || (term == lastTerm && (index >= lastIndex || isPlanted("shorterLogWins")))
     }
 
     /// The entries `first ... last`, nil when they are not all in memory.
@@ -83,6 +83,17 @@ package struct RaftLog: Sendable {
         guard first >= firstCachedIndex, last <= lastIndex else { return nil }
         guard first <= last else { return [] }
         return Array(storage[position(of: first)...position(of: last)])
+    }
+
+    /// The first of the newest cached entries whose index or term is not the log's.
+    func firstWrongCached(amongLast count: Int) -> LogIndex? {
+        let newest = runs.last ?? TermRun(first: lastIndex.next, term: lastTerm)
+        for position in max(head, storage.count - count)..<storage.count {
+            let index = LogIndex(lastIndex.rawValue - UInt64(storage.count - 1 - position))
+            let expected = index >= newest.first ? newest.term : term(at: index)
+            if storage[position].index != index || storage[position].term != expected { return index }
+        }
+        return nil
     }
 
     // MARK: Changes
@@ -178,7 +189,9 @@ package struct RaftLog: Sendable {
             if bytes > bytesMax { break }
             end += 1
         }
-        if let sharedFirst = shared.first, sharedFirst.index == first, shared.count == end - begin { return shared }
+        if let sharedFirst = shared.first, sharedFirst.index == first, shared.count == end - begin || isPlanted("staleSlice") {
+            return shared
+        }
         shared = Array(storage[begin..<end])
         return shared
     }

@@ -97,9 +97,11 @@ extension SnapshotParticipant {
     private mutating func keep(_ bytes: ByteView, from peerIndex: Int) {
         let peer = peers[peerIndex].node
         guard let incoming = peers[peerIndex].incoming else { return }
-        for index in open.indices {
+        for index in open.indices where index == 0 || !isPlanted("recordOneSnapshot") {
             guard let part = open[index].part,
-                let source = part.sources.firstIndex(where: { $0.run.node == peer && $0.end == nil }),
+                let source = part.sources.firstIndex(where: {
+                    $0.run.node == peer && ($0.end == nil || isPlanted("recordBehindMarker"))
+                }),
                 let channel = part.sources[source].channels.last, channel.number == incoming.number,
                 channel.from.incarnation == incoming.incarnation
             else { continue }
@@ -108,6 +110,7 @@ extension SnapshotParticipant {
             let dropped = open[index].part?.sources[source].append(
                 bytes, limit: limit, total: &recordedBytes, totalLimit: options.recordedBytesMax)
             if dropped == true {
+                meets("recordingOverLimit")
                 effects.append(
                     .log(
                         "snapshot \(open[index].id): the state of the channel from node \(peer) is over the limit and is dropped")

@@ -25,7 +25,7 @@ extension SnapshotParticipant {
                 endSource(source, of: position, .unknown)
             } else if part.sources[source].channels.last.map({ $0.from != channel.from || $0.number != channel.number }) ?? true {
                 // Else it was begun with the record, which this opening caused.
-                open[position].part?.sources[source].begin(channel)
+                if !isPlanted("skipNewChannel") { open[position].part?.sources[source].begin(channel) }
             }
         }
     }
@@ -124,7 +124,10 @@ extension SnapshotParticipant {
         guard let member = marker.member(node), member.isParticipant else { return nil }
         if options.faults.contains(.anyRunTakesPart) { return nil }
         // An earlier run may have recorded and sent frames that others took in outside the cut.
-        if member.run.incarnation != options.incarnation { return .restarted }
+        if member.run.incarnation != options.incarnation, !isPlanted("restartedTakesPart") {
+            meets("markerAfterRestart")
+            return .restarted
+        }
         // A newer run of another node has forgotten this snapshot: what it sent, and what follows from it, may have come here without a marker.
         for peer in peers where peer.newestRun > (marker.member(peer.node)?.run.incarnation ?? Incarnation(0)) {
             return .newerRunMet

@@ -75,7 +75,7 @@ extension Group {
         while machine.nextItem() {
             node.statistics.commandsApplied += 1
             let item = machine.current
-            if item.owner == node.id && item.incarnation == node.incarnation {
+            if item.owner == node.id && (item.incarnation == node.incarnation || isPlanted("answerEarlierRun")) {
                 applyOwn(item)
             } else {
                 machine.execute(reply: node.discardingWriter)

@@ -42,7 +42,7 @@ extension Group {
             announce(through: last.index)
         }
         for grant in drained.readable { readGranted(grant) }
-        for id in drained.failedReads { readFailed(id) }
+        for id in drained.failedReads where !isPlanted("dropFailedReads") { readFailed(id) }
         if drained.isWholeAgain { node.becameWhole() }
         serveReads()
         for load in drained.loads { loadEntries(load) }

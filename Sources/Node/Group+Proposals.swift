@@ -14,13 +14,13 @@ extension Group {
             sentTo = nil
             return
         }
-        if sentTo?.leader != leader || sentTo?.term != term {
+        if sentTo?.leader != leader || sentTo?.term != term && (leader == node.id || !isPlanted("sameLeaderNoResend")) {
             if leader != node.id && node.openLink(to: leader) == nil { return }
             sentTo = (leader, term)
             leaderBegins()
             proposals.leaderChanged()
             dropGathered()
-            proposedThrough.removeAll()
+            if !isPlanted("keepProposedThrough") { proposedThrough.removeAll() }
             proposedFor.removeAll()
             expiryEntry = nil
             proposedAt.removeAll()
@@ -83,12 +83,12 @@ extension Group {
             return node.closeLink(link)
         }
         // A frame for another leadership: its sender will learn of this one and send again.
-        guard raft.role == .leader, raft.term.rawValue == term else { return meets(.proposedToOldLeader) }
+        guard raft.role == .leader, raft.term.rawValue == term else { return meets("proposedToOldLeader") }
         let last = header.first + UInt64(header.count) - 1
         let known = proposedThrough.firstIndex { $0.node == peer }
         if let known, proposedThrough[known].incarnation == header.incarnation {
             // Sent again after a new link; it is in an entry of this leadership already.
-            if last <= proposedThrough[known].number { return meets(.proposedAgain) }
+            if last <= proposedThrough[known].number { return meets("proposedAgain") }
             // A gap is what an older leader's entries had, and its sender has seen applied meanwhile.
             proposedThrough[known].number = last
         } else if let known {
@@ -142,6 +142,7 @@ extension Group {
             node.statistics.entryBytesProposed += UInt64(bytes)
             return true
         case .overloaded, .transferring:
+            if isPlanted("dropWhenOverloaded") { dropGathered() }
             // The segments stay; they go into a later entry.
             return false
         case .notLeader:

@@ -52,8 +52,8 @@ extension Group {
     func serveReads() {
         // Nobody sees the state in the middle of a script.
         while !machine.isSuspended, let batch = reads.next, let needed = batch.index {
-            if needed > machine.appliedIndex && !(isPlanted(.readOneEarly) && needed.previous <= machine.appliedIndex) {
-                return meets(.readBeforeApply)
+            if needed > machine.appliedIndex && !(isPlanted("readOneEarly") && needed.previous <= machine.appliedIndex) {
+                return meets("readBeforeApply")
             }
             serve(batch)
             if batch.served < batch.reads.count { return }
@@ -67,6 +67,7 @@ extension Group {
     /// Serves reads until one is suspended.
     private func serve(_ batch: ReadQueue.Batch) {
         noteContact(batch.since)
+        node.readsServed?.append((batch.since, machine.appliedIndex))
         let bytes = batch.bytes.view
         while batch.served < batch.reads.count && !machine.isSuspended {
             let read = batch.reads[batch.served]
@@ -93,7 +94,7 @@ extension Group {
         machine.execution.notesUse = !connection.isNoTouch
         machine.read(
             command, arguments: node.readArguments, database: database,
-            readTime: isPlanted(.ownClock) ? node.now.wall : batch.wall, random: node.random.next(),
+            readTime: isPlanted("ownClock") ? node.now.wall : batch.wall, random: node.random.next(),
             reply: connection.writer,
             user: connection.login.user, connection: connection.id.rawValue)
         machine.execution.notesUse = true

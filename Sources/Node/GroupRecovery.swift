@@ -43,7 +43,9 @@ struct GroupRecovery: RecoveryVisitor {
         while let last = tail.last, last.index >= index { dropLast(last) }
         while let run = state.termRuns.last, run.first >= index { state.termRuns.removeLast() }
         state.configurations.removeAll { $0.index >= index }
-        if kind == .configuration, index > stateIndex, let configuration = Configuration(payload: payload.array) {
+        if kind == .configuration, index > stateIndex, !isPlanted("recoverWithoutChanges"),
+            let configuration = Configuration(payload: payload.array)
+        {
             state.configurations.append(.init(index: index, configuration: configuration))
         }
         check(tail.last.map { $0.index.next == index } ?? true, "the log has no gaps")
@@ -146,8 +148,9 @@ struct GroupRecovery: RecoveryVisitor {
         if stateIndex > .zero, term(at: stateIndex) != stateTerm {
             check(state.appliedIndex == stateIndex, "nothing of another history was committed")
             (state.baseIndex, state.baseTerm) = (stateIndex, stateTerm)
+            meets("crashWhileInstalling")
             empty(behind: stateIndex)
-            restart = (stateIndex, stateTerm)
+            if !isPlanted("keepLogOfOtherHistory") { restart = (stateIndex, stateTerm) }
         }
         // Whoever sent the state file was in this term, or in a later one; nobody was voted for in it.
         if state.hardState.term < state.baseTerm { state.hardState = HardState(term: state.baseTerm) }

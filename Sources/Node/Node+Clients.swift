@@ -280,8 +280,8 @@ extension Node {
     // MARK: writes
 
     private func takeWrite(_ connection: ClientConnection, _ command: Command) -> Taken {
-        if connection.readsInFlight > 0 && !group.proposeGatheredReads(of: connection) && !isPlanted(.overtakeReads) {
-            meets(.writeBehindReads)
+        if connection.readsInFlight > 0 && !group.proposeGatheredReads(of: connection) && !isPlanted("overtakeReads") {
+            meets("writeBehindReads")
             return .mustWait
         }
         if isRefusingCommands {
@@ -376,9 +376,9 @@ extension Node {
     // MARK: reads
 
     func takeRead(_ connection: ClientConnection, _ command: Command) -> Taken {
-        if connection.proposalsInFlight > 0 && !isPlanted(.overtakeWrites) {
+        if connection.proposalsInFlight > 0 && !isPlanted("overtakeWrites") {
             // Behind a write of its own connection: through the log, in its place.
-            meets(.readBehindWrites)
+            meets("readBehindWrites")
             return takeWrite(connection, command)
         }
         if connection.skipsNextReply {

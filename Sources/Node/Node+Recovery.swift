@@ -11,6 +11,7 @@ extension Node {
         group.files.changesAtSave = states.changes
         for (name, error) in states.unusable {
             log(.error, "\(error); it is passed over: recovery began with an older one and more of the log")
+            meets("stateFilePassedOver")
             group.files.unusable.append(name)
         }
         while group.files.files.count > 2 { group.files.toDiscard.append(group.files.files.removeFirst().name) }

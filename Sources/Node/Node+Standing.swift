@@ -17,7 +17,7 @@ extension Node {
 
     /// A number for a run that none before had, even if the disk forgot them all: by the clock, in milliseconds, or one more than the last.
     static func newRun(after last: Incarnation, wall: WallTime) -> Incarnation {
-        Incarnation(max(last.rawValue + 1, UInt64(clamping: wall.milliseconds)))
+        Incarnation(max(last.rawValue + 1, isPlanted("runComesTwice") ? 0 : UInt64(clamping: wall.milliseconds)))
     }
 
     /// What `peer` remembers of this node and its disk did not hold, in words; nil when nothing is missing.

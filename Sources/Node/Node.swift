@@ -107,6 +107,8 @@ package final class Node {
     var snapshotReads: [(number: UInt64, connection: ConnectionID, size: Int)] = []
     /// For checkers: what happens on the channels is noted here, when they ask for it.
     package var channelEvents: [ChannelEvent]?
+    /// For checkers, where it is not nil: when each batch of reads was taken, and the state that it was served from.
+    package var readsServed: [(since: Instant, from: LogIndex)]?
     /// For simulations that go on from a cut: what was in flight in it, to be sent before anything else on the first link to each node.
     package var framesToSendFirst: [(to: NodeID, type: PeerFrameType, payload: [UInt8])] = []
     /// Replies wait for the markers of a strict snapshot (`Node+ReplyHold`): whose, and which connections are to be closed behind them.
@@ -298,7 +300,7 @@ package final class Node {
 
     /// The deadlines of what the node does only once its incarnation is on disk.
     private var nextDeadlineOfSpeaking: Instant {
-        var deadline = min(min(group.raft.nextDeadline, participant.nextDeadline), presenceAt)
+        var deadline = min(min(group.raft.nextDeadlineInPlace(), participant.nextDeadline), presenceAt)
         if let shutdown {
             deadline = min(deadline, shutdown.deadline)
         } else {

@@ -107,7 +107,7 @@ struct ProposalQueue {
     /// The leader, its term or the way to it changed: everything not yet applied is proposed again.
     mutating func leaderChanged() {
         sentThrough = appliedThrough
-        if isPlanted(.forgetUnsent), let frame = frames.first { sentThrough = frame.lastNumber }
+        if isPlanted("forgetUnsent"), let frame = frames.first { sentThrough = frame.lastNumber }
     }
 
     /// The state machine has executed this node's commands up to `number`.

@@ -58,6 +58,7 @@ struct LogRecovery {
             if let number = LogFormat.segmentNumber(of: name) {
                 files.append(File(number: number, name: name, size: try source.size(of: name)))
             } else if LogFormat.isUnfinished(name) {
+                meets("crashWhileCreating")
                 leftovers.append(name)
             }
         }
@@ -184,6 +185,7 @@ struct LogRecovery {
             }
         }
         log.position = reader.offset
+        if isPlanted("overwriteLastFrame"), let lastWrite, lastWrite.offset > 0 { log.position = lastWrite.offset }
         if isLast { try acceptEnd(torn, of: file, reader: reader) }
         report.bytes += reader.bytesRead
         visitor.progress(bytesDone: report.bytes, bytesTotal: bytesTotal)
@@ -193,7 +195,7 @@ struct LogRecovery {
     private mutating func acceptEnd(_ torn: RecoveryReport.TornTail?, of file: File, reader: SegmentReader) throws(StorageError) {
         let end = reader.offset
         // The header of the torn frame itself is no later frame.
-        if torn != nil { reader.skip(min(LogFormat.blockBytes, file.size - end)) }
+        if torn != nil, !isPlanted("tornIsDamage") { reader.skip(min(LogFormat.blockBytes, file.size - end)) }
         if let later = try reader.findFrame(segment: file.number, secret: log.secret) {
             throw .damaged(
                 file: file.name.text, offset: end,
@@ -201,6 +203,7 @@ struct LogRecovery {
                     + "and frame \(later.header.sequence) follows at offset \(later.offset)")
         }
         guard let torn else { return }
+        meets("tornFrame")
         report.tornTail = torn
         // What is left of the torn frame must not come alive when its place is written to again and that write is torn
         // too: its first block is wiped, durably, before anything else happens.
@@ -257,7 +260,8 @@ struct LogRecovery {
             visitor.entry(group: header.group, index: index, term: term, kind: kind, payload: payload)
         case .hardState:
             guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote names no node") }
-            let state = HardState(term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
+            let state = HardState(
+                term: term, vote: header.index == 0 || isPlanted("recoverWithoutVote") ? nil : NodeID(UInt32(header.index)))
             log.groups[log.slot(of: header.group)].hardState = state
             visitor.hardState(group: header.group, state)
         case .commitHint:
@@ -346,6 +350,7 @@ struct LogRecovery {
     /// Leaves the log ready to append: segments that a crash kept from being removed go, unused files become spares.
     private mutating func handOver() throws(StorageError) {
         while log.segments.count > 1, log.segments[1].firstSequence <= trimmedBefore {
+            meets("crashWhileRecycling")
             log.retired.append(log.segments.removeFirst())
         }
         for group in log.groups {

@@ -33,7 +33,7 @@ extension WriteAheadLog {
         let needed = LogFormat.blockBytes + frame.totalBytes
         guard let ready = spares.firstIndex(where: { $0.creation == nil && $0.file.byteCount >= needed }) else {
             let isComing = spares.contains { $0.file.byteCount >= needed }
-            meets(.frameWithoutSegment)
+            meets("frameWithoutSegment")
             if !isComing { requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations) }
             return false
         }
@@ -68,6 +68,7 @@ extension WriteAheadLog {
     func renumberSpares(into operations: inout [DiskOperation]) {
         guard let current = segments.last else { return }
         for spare in spares.indices where spares[spare].creation == nil && spares[spare].file.number < current.number {
+            meets("spareOvertaken")
             spares[spare].file = renamed(spares[spare].file, into: &operations)
         }
         sortSpares()
@@ -149,12 +150,14 @@ extension WriteAheadLog {
     }
 
     /// There may be room again.
-    package func askForSegments() { lacksRoom = false }
+    package func askForSegments() { if !isPlanted("fullForEver") { lacksRoom = false } }
 
     /// Recycles or removes segments that are no longer part of the log, oldest first, so that what is left is always
     /// contiguous. One that is still being read waits.
     func recycle(into operations: inout [DiskOperation]) {
-        while let oldest = retired.first, !reads.contains(where: { $0.segment.number == oldest.number }) {
+        while let oldest = retired.first,
+            isPlanted("recycleUnderRead") || !reads.contains(where: { $0.segment.number == oldest.number })
+        {
             retired.removeFirst()
             if oldest.number > leftThrough, oldest.byteCount == options.segmentBytes, spares.count < sparesMax {
                 spares.append(SpareSegment(file: renamed(oldest, into: &operations), creation: nil))

@@ -84,6 +84,7 @@ import Testing
         let round = cluster.raft(1).reads.round
         #expect(round == 1)
         cluster.step(cluster[1]) { $0.becomeFollower(term: Term(5), leader: nil) }
+        cluster.settle()
         cluster.elect(1)
         cluster.read(cluster[1], id: 2)
         #expect(cluster.raft(1).reads.round == round + 1)

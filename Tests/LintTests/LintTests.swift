@@ -25,7 +25,8 @@ import Testing
         "Differential": ["Base", "RESP", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [
-            "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node", "Simulator",
+            "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",
+            "PlantedFaults", "Simulator",
             "Storage",
         ],
     ]

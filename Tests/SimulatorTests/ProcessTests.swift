@@ -54,6 +54,29 @@ import Testing
         #expect(output.split(separator: "\n").map(String.init).sorted() == here.sorted())
     }
 
+    @Test func aFailureIsShrunkToARunThatFailsAgain() throws {
+        let (code, output, _) = try Self.run(["1", "--duration", "400", "--fault", "secondLeader", "--shrink"])
+        #expect(code == 1 && output.contains("last events of node 3:") && output.contains("is leader in term"))
+        let line = try #require(output.split(separator: "\n").first { $0.hasPrefix("smallest: kvsim ") })
+        #expect(line.contains("--nodes 3") && line.contains("--without"))
+        let again = try Self.run(line.split(separator: " ").dropFirst(2).map(String.init))
+        #expect(again.output.contains("electionSafety") && output.hasSuffix(again.output))
+        #expect(try Self.run(["1", "--without", "nothing"]).code == 64)
+    }
+
+    @Test func theHistoryHasABeginningAndAnEndOfEachCommand() throws {
+        let directory = try Self.makeDirectory([:])
+        defer { Self.remove(directory) }
+        let (_, output, _) = try Self.run(["3", "--duration", "600", "--history", directory + "/history"])
+        let data = try Data(contentsOf: URL(filePath: directory + "/history"))
+        let events = try #require(try JSONSerialization.jsonObject(with: data) as? [[String: Any]])
+        let types = Dictionary(grouping: events) { $0["process"] as? Int }.values.map { $0.compactMap { $0["type"] as? String } }
+        #expect(types.allSatisfy { $0.count == 2 && $0[0] == "invoke" })
+        #expect(output.contains(" \(types.count) operations (\(types.count { $0.last == "ok" }) answered"))
+        let times = events.compactMap { $0["time"] as? Int }
+        #expect(times.count == events.count && times == times.sorted())
+    }
+
     @Test func aPlantedBugDecidesTheExitCode() throws {
         let found = try Self.run(["1", "--count", "3", "--duration", "1500", "--fault", "otherState"])
         #expect(found.code == 0 && found.output.contains("stateDigest"))

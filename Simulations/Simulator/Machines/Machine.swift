@@ -1,4 +1,6 @@
 import Base
+import Consensus
+import Database
 import Node
 import Storage
 
@@ -29,6 +31,7 @@ final class Machine {
         var commitIndex = LogIndex.zero
         var appliedIndex = LogIndex.zero
         var ledTerm = Term.zero
+        var role = Role.follower
     }
 
     let index: Int
@@ -61,6 +64,12 @@ final class Machine {
     var connections: [Link] = []
     var peerLinks: [Link] = []
     var seen = Seen()
+    var inside = Inside()
+    var digestCache: DigestCache?
+    /// It goes down when the node gets there.
+    var trap: CrashPoint?
+    /// What it sends to that machine takes so much longer, until then.
+    var slowLink: (to: Int, delay: Nanoseconds, until: Instant)?
     /// All connections of this run, those included that the node has not taken in yet.
     var openLinks: [Link] = []
 

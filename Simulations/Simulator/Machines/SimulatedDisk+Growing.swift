@@ -9,7 +9,7 @@ extension SimulatedDisk {
         case .extend(let name, let offset, let block):
             if offset > 0 && files[name.temporary] == nil { return true }
             let grows = block.buffer.count - (offset == 0 ? files[name.temporary]?.bytes.count ?? 0 : 0)
-            if usedBytes + grows <= capacity { return false }
+            if capacity == .max || usedBytes + grows <= capacity { return false }
             files[name.temporary] = nil
             return true
         case .publish(let name): return files[name.temporary] == nil

@@ -54,6 +54,10 @@ package final class SimulatedDisk {
     package var speed: Speed
     /// Multiplies every time: a disk that is slow for a while.
     package var slowness: UInt64 = 1
+    /// Added to every time: a disk that stalls.
+    var stall = Nanoseconds(0)
+    /// Reads along with what becomes durable.
+    var promises: DiskPromises?
     /// Bytes that fit; what goes beyond is refused.
     package var capacity = Int.max
     /// One file in so many is not what was written when it gets its name; 0 for none.
@@ -98,7 +102,7 @@ package final class SimulatedDisk {
         switch operation.action {
         case .create(let name, let byteCount):
             try demand(byteCount >= 0, "a file of \(byteCount) bytes is to be created: \(name)")
-            if usedBytes + byteCount > capacity { return .full }
+            if capacity != .max, usedBytes + byteCount > capacity { return .full }
             return start(operation, beside: speed.create, at: now)
         case .read(let name, let offset, let count):
             try demandBlocks(name: name, offset: offset, count: count)
@@ -149,12 +153,13 @@ package final class SimulatedDisk {
     private func latency(_ bounds: ClosedRange<Nanoseconds>) -> Nanoseconds {
         var time = random.duration(in: bounds).rawValue * slowness
         if speed.stallsOneIn > 0, random.chance(1, in: speed.stallsOneIn) { time *= speed.stallFactor }
-        return Nanoseconds(max(time, 1))
+        return Nanoseconds(max(time + stall.rawValue, 1))
     }
 
     /// The disk is as fast as usual from now on, also for what it has begun. Returns what completes sooner for it.
     package func recover(at now: Instant) -> [(number: UInt64, completesAt: Instant)] {
         slowness = 1
+        stall = Nanoseconds(0)
         var sooner: [(number: UInt64, completesAt: Instant)] = []
         var until = now
         for index in ordered.indices {
@@ -223,6 +228,7 @@ package final class SimulatedDisk {
             guard let file = files[name] else { throw missing(name) }
             file.write(view, from: 0, count: view.count, at: offset)
             remember((file, offset, view.count))
+            promises?.written(view)
             trace.add(pending.digest)
         case .rename(let from, let to):
             guard let file = files.removeValue(forKey: from) else { throw missing(from) }

@@ -44,9 +44,22 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case changeMembers
     /// A client does not read its replies for a while.
     case slowReader
+    /// Every operation of one disk, or of all, takes from 0.1 ms to seconds longer.
+    case stallDisk, stallAllDisks
+    /// What one node sends to one other is late, or does not arrive.
+    case slowLink, cutLink
+    /// A node goes down between two effects of a turn; or at its next disk operation of some kind, before it hears of the outcome.
+    case crashBetweenEffects, crashAtDiskOperation
+    /// The links of the next node that reads its disk break soon after: it may be helping another one to catch up.
+    case resetAtRead
+
+    /// What harsh runs add (`Simulation+Harshness`).
+    static let harsh: [FaultKind] = [
+        .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
+    ]
 
     /// Machines that come back with less than they had (`Simulation+Losses`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
     /// What every run may have.
-    static let usual = allCases.filter { !losses.contains($0) && $0 != .changeMembers }
+    static let usual = allCases.filter { !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers }
 }

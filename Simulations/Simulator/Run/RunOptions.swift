@@ -64,6 +64,8 @@ package struct RunOptions: Sendable {
     var collections: [KeySpace.Use]
     /// Clients that send commands of all families.
     package var generatorCount: Int
+    /// They also set values of up to so many bytes: frames of several blocks, and state files of several pieces.
+    var ballastBytes = 0
     /// Whether there is a client that scans what it changes.
     package var scans: Bool
     /// Clients that put elements in, those that wait for them, and the keys between them.
@@ -128,9 +130,12 @@ package struct RunOptions: Sendable {
 
     /// Draws a run. What is given is not drawn (but the draws of everything else stay the same).
     ///
-    /// - Parameter crowd: has clients that wait, move amounts, listen or keep what they read, which else one run in three has.
+    /// - Parameters:
+    ///   - crowd: has clients that wait, move amounts, listen or keep what they read, which else one run in three has.
+    ///   - isHarsh: may be a storm, or have the harsh kinds of faults.
     package init(
-        seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil, crowd: Bool = false
+        seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil, crowd: Bool = false,
+        isHarsh: Bool = true
     ) {
         var random = Randomness(seed: seed).generator(for: .options)
         self.seed = seed
@@ -243,6 +248,7 @@ package struct RunOptions: Sendable {
         // Another bug is to be found where it is.
         if planted == nil { drawStreams() }
         mixesReleases = planted == nil && joining.chance(1, in: 4)
+        if planted == nil, isHarsh { drawHarshness(keepsDuration: duration != nil) }
     }
 
     /// Clients that stream, and faults that coincide.
@@ -296,7 +302,7 @@ package struct RunOptions: Sendable {
     }
 
     /// Logs that are trimmed all the time, by files of a few chunks, encoded in the smallest steps or at once.
-    private static func drawStateFiles(_ random: inout RandomGenerator) -> StateFileOptions {
+    static func drawStateFiles(_ random: inout RandomGenerator) -> StateFileOptions {
         var result = StateFileOptions()
         result.logBytesMin = random.choice(of: [1 << 15, 1 << 17, 1 << 19, 1 << 20])
         result.tailBytes = random.choice(of: [0, 1 << 14, 1 << 17])

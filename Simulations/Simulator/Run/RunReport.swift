@@ -116,7 +116,7 @@ package struct RunReport: Sendable {
             ("undecidedKeys", UInt64(s.undecided)), ("snapshots", UInt64(s.snapshots)),
             ("completeSnapshots", UInt64(s.completeSnapshots)), ("strictSnapshots", UInt64(s.strictSnapshots)),
             ("framesInFlight", UInt64(s.framesInFlight)), ("restored", UInt64(s.restored)), ("ranOn", UInt64(s.ranOn)),
-            ("undecidedKeys", UInt64(s.undecided)), ("memberChanges", UInt64(s.memberChanges)),
+            ("memberChanges", UInt64(s.memberChanges)),
             ("stateFiles", s.stateFiles), ("installs", s.installs),
         ]
         var text = "{\"ok\":\(violation == nil),\"hash\":\"\(hash)\""

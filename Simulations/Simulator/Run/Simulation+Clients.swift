@@ -240,6 +240,12 @@ extension Simulation {
             send(
                 client.random.chance(1, in: 4) ? ["DEBUG", "RELOAD"] : ["DEBUG", "RELOAD", "NOSAVE"], .selfCheck, client, buffer)
         }
+        if options.ballastBytes > 0, client.random.chance(1, in: 3) {
+            let value = [UInt8](
+                repeating: UInt8(truncatingIfNeeded: client.random.next()),
+                count: client.random.index(below: options.ballastBytes))
+            send([Array("SET".utf8), Array("ballast:\(client.random.index(below: 3))".utf8), value], .any, client, buffer)
+        }
         if options.asksForSaves, client.random.chance(1, in: 30) {
             send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, client, buffer)
         }

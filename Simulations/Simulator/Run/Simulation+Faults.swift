@@ -61,6 +61,11 @@ extension Simulation {
             networkSlowness = faultRandom.choice(of: [3, 20])
             queue.schedule(.networkRecovers, at: time + faultSpan())
         case .changeMembers: changeMembers()
+        case .stallDisk: stall([faultRandom.choice(of: machines)])
+        case .resetAtRead: readsUntilReset = 1 + faultRandom.index(below: 4)
+        case .stallAllDisks: stall(machines)
+        case .slowLink, .cutLink: disturbLink(kind)
+        case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
         case .transferLeadership:
             guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
             if client.link == nil && !client.isConnecting { connect(client, to: (leader() ?? anyUp())?.index) }
@@ -75,7 +80,7 @@ extension Simulation {
 
     // MARK: whom
 
-    private func faultSpan() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
+    func faultSpan() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
 
     private func anyUp() -> Machine? {
         let up = machines.filter(\.isUp)
@@ -227,7 +232,7 @@ extension Simulation {
     }
 
     /// Connections that a partition cuts end after a while, or survive it.
-    private func breakSomeBlocked() {
+    func breakSomeBlocked() {
         for case let link? in links where isBlocked(link, side: 0) || isBlocked(link, side: 1) {
             if faultRandom.chance(1, in: 2) { queue.schedule(.reset(link: link.number), at: time + faultSpan()) }
         }
@@ -242,6 +247,13 @@ extension Simulation {
 
     /// What a partition held back, now or before, is on its way.
     func rescheduleArrivals() {
+        if blocked.contains(where: { $0.contains(true) }) {
+            note(
+                "blocked: "
+                    + blocked.indices.flatMap { from in
+                        blocked.indices.filter { blocked[from][$0] }.map { "\(from + 1)→\($0 + 1)" }
+                    }.joined(separator: " "))
+        }
         for case let link? in links {
             for side in 0...1 where !link.pipes[side].isScheduled && !isBlocked(link, side: side) {
                 let retry = link.pipes[side].nextDue.map { Simulation.nextRetry(after: $0, notBefore: time) } ?? time

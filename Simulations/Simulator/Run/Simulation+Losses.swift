@@ -47,7 +47,7 @@ extension Simulation {
 
     /// Notes who has its state back.
     func noteRemembered(_ machine: Machine, _ node: Node) {
-        if node.raft.lastIndex > .zero { machine.hasLog = true }
+        if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
         // Before it has met a leader it can't know what it forgot.
         guard machine.hasForgotten, !node.raft.isReturning, node.isWholeOnDisk, node.raft.leader != nil,
             node.machine.appliedIndex >= machine.forgotThrough
@@ -106,7 +106,7 @@ extension Simulation {
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
     func plotLoss(_ kind: FaultKind) throws(Violation) {
         guard machines.allSatisfy(\.isUp), let leader = leader(), leader.node?.raft.canServe == true,
-            !blocked.contains(where: { $0.contains(true) })
+            !blocked.contains(where: { $0.contains(true) }), !isAnybodyLate
         else { return }
         let victim = faultRandom.choice(of: machines.filter { $0 !== leader })
         // Everybody has heard of the victim's present run, and whoever leads knows what it acknowledged.

@@ -27,6 +27,7 @@ extension Simulation {
         let disk = SimulatedDisk(speed: options.disk, random: randomness.generator(for: .disk, of: index))
         disk.losesFilesOneIn = phase == .safety ? options.filesLostOneIn : 0
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
+        disk.promises = DiskPromises(of: identity)
         if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
         let drift =
             options.driftMax == 0 ? 0 : Int64(machineRandom.next(below: 2 * options.driftMax)) - Int64(options.driftMax)
@@ -111,12 +112,14 @@ extension Simulation {
                 node.framesToSendFirst = beginning.frames.filter { $0.from == machine.id }.map { ($0.to, $0.type, $0.payload) }
             }
             machine.node = node
+            if options.planted == nil { node.readsServed = [] }
         } catch {
             machine.effects.removeAll()
             try refuse(machine, error)
             return
         }
         note("node \(machine.id) starts")
+        if options.planted == nil { try judgeStart(machine) }
         noticeStart(machine)
         try carryOut(machine)
         guard machine.isUp else { return }
@@ -148,6 +151,8 @@ extension Simulation {
         }
         noteEndOfRun(machine)
         machine.node = nil
+        machine.digestCache = nil
+        machine.trap = nil
         machine.run += 1
         machine.effects.removeAll()
         machine.inbox.removeAll()
@@ -187,10 +192,13 @@ extension Simulation {
         if inputs.count > 2, options.coincidesOneIn > 0, machine.random.chance(1, in: 3) { interleave(&inputs, machine) }
         try noteRestlessness(machine, hasInput: !inputs.isEmpty)
         // Sometimes a turn ends before everything at hand was taken.
+        machine.inside.noteTurn(at: now.instant, committed: committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
         tellRoom(machine, node, now)
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
-        machine.inbox = Array(inputs.dropFirst(limit)) + machine.inbox
+        inputs.removeFirst(min(limit, inputs.count))
+        inputs += machine.inbox
+        machine.inbox = consume inputs
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try observeChannels(machine)
         machine.busyUntil = time + machine.random.duration(in: options.turn)
@@ -346,11 +354,16 @@ extension Simulation {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
         for line in effects.log { note("node \(machine.id) says: \(line.message)") }
+        let goesDown = machine.trap != nil && cutShort(&effects, machine)
         for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
         for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }
         for (id, place) in effects.awaitOutput { awaitOutput(machine.connections[Int(id.rawValue) - 1], through: place, machine) }
         for operation in effects.disk where machine.isUp { try submit(operation, machine) }
         guard machine.isUp else { return }
+        if goesDown {
+            try observe(machine)
+            return try strike(machine)
+        }
         for (id, afterOutput) in effects.closeClients {
             try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
         }
@@ -395,6 +408,7 @@ extension Simulation {
         case .completes(let at):
             if case .read(let name, let offset, let count) = operation.action {
                 note("node \(machine.id) reads \(count) bytes of \(name) at \(offset)")
+                noticeRead(machine)
             }
             if options.writesInline, case .write = operation.action { machine.busyUntil = max(machine.busyUntil, at) }
             queue.schedule(.disk(machine: machine.index, run: machine.run, number: operation.number), at: at)
@@ -415,6 +429,10 @@ extension Simulation {
     func diskDone(_ machine: Machine, run: UInt64, number: UInt64) throws(Violation) {
         // An operation that a recovered disk hurried up has two such events.
         guard machine.run == run, machine.isUp, machine.disk.isDue(number: number, at: time) else { return }
+        if case .diskCompletion(number) = machine.trap, maySpring {
+            _ = try machine.disk.complete(number: number)
+            return try strike(machine)
+        }
         switch try machine.disk.complete(number: number) {
         case .done(let number):
             if options.writesInline {

@@ -52,7 +52,7 @@ extension Simulation {
     /// Puts bytes on their way. What goes to nobody is lost.
     func transmit(_ bytes: [UInt8], on link: Link, from side: Int) {
         if link.pipes[side].endsAt != nil || link.ends[1 - side].isGone || bytes.isEmpty { return }
-        link.pipes[side].send(bytes, due: time + delay(of: link))
+        link.pipes[side].send(bytes, due: time + delay(of: link) + lateness(of: link, from: side))
         scheduleArrival(link, side: side)
     }
 

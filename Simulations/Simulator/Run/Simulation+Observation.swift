@@ -21,7 +21,15 @@ extension Simulation {
         if options.planted == nil, let broken = RaftInvariants.violation(of: raft) {
             throw Violation(.progress, "node \(machine.id): \(broken)")
         }
+        if raft.role != machine.seen.role || raft.term != machine.seen.term {
+            machine.seen.role = raft.role
+            note(
+                "node \(machine.id) is \(raft.role) in term \(raft.term): log through \(raft.lastIndex) of term \(raft.lastTerm), committed \(raft.commitIndex)"
+            )
+        }
         try observeProgress(machine, raft)
+        // A bug behind a switch is there to prove one of the other checkers.
+        if options.planted == nil { try observeInside(machine, node, raft) }
         var leads = raft.role == .leader
         if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, sabotageNow() { leads = true }
         if leads && machine.seen.ledTerm != raft.term {
@@ -78,7 +86,12 @@ extension Simulation {
     }
 
     private func observeState(_ machine: Machine, _ node: Node) throws(Violation) {
-        let digest = node.machine.digest()
+        let cache = machine.digestCache.flatMap { $0.machine === node.machine ? $0 : nil } ?? DigestCache(node.machine)
+        machine.digestCache = cache
+        let digest = cache.digest()
+        if node.machine.appliedIndex.rawValue % 64 == 0, digest != node.machine.digest() {
+            throw Violation(.stateDigest, "a key of node \(machine.id) has changed, and its version has not")
+        }
         var value = digest.high ^ digest.low
         if options.planted == .otherState, machine.index == 0, committed.lastIndex > LogIndex(50) { value ^= 1 }
         trace.add(value)

@@ -99,8 +99,7 @@ extension Simulation {
 
     /// What a drawn command did, the replicas' digests tell. Its reply must be one, and the command must be known.
     private func noteDrawn(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
-        let text = words.map { abbreviated($0) }.joined(separator: " ")
-        note("drawn: \(text) → \(reply)")
+        note("drawn: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if isRefusal(reply) { return }
         if reply.isError("ERR unknown command") { throw Violation(.reply, "a command of the table is answered with \(reply)") }
         statistics.drawn += 1
@@ -115,6 +114,7 @@ extension Simulation {
 
     /// Whether a command, or a whole transaction, was certainly not carried out.
     func isRefusal(_ reply: Reply) -> Bool {
+        guard reply.isError else { return false }
         let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "]
         // Nothing else is wrong with what clients queue.
         if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }

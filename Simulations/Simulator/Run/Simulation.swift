@@ -70,6 +70,7 @@ package final class Simulation {
     var hunt: Hunt?
     var plot: Plot?
     var crashesAtNextReply = 0
+    var readsUntilReset = 0
     /// The furthest ahead that any wall clock ever was, in microseconds.
     var latestWallOffset: Int64 = 0
     var sabotageState = SabotageState()

@@ -6,7 +6,7 @@ import Storage
 extension RunOptions {
     /// A cluster in which nothing fails by itself and everything takes the same time, for scenarios.
     static func plain(nodes: Int) -> RunOptions {
-        var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000))
+        var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000), isHarsh: false)
         options.isScripted = true
         options.raft = RaftOptions(id: NodeID(1))
         options.log = LogOptions(segmentBytes: 64 * 4096)

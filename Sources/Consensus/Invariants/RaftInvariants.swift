@@ -14,12 +14,16 @@ package enum RaftInvariants {
         if items[0].index > raft.appliedIndex { return "the oldest configuration is not applied" }
         if items.count > 1, raft.configurations.newest.index > raft.lastIndex { return "a configuration lies beyond the log" }
         if raft.configuration != raft.configurations.newest.configuration { return "the newest configuration does not count" }
-        if raft.progress.map(\.peer) != raft.configurations.peers(of: raft.options.id) {
+        let id = raft.options.id
+        let members = items.count == 1 ? items[0].configuration.members : raft.configurations.peers(of: id)
+        if !members.lazy.filter({ $0 != id }).elementsEqual(raft.progress.indices, by: { $0 == raft.progress[$1].peer }) {
             return "the peers are not those of the configurations"
         }
         guard raft.role == .leader else { return nil }
         if !raft.configuration.isVoter(raft.options.id) { return "a leader has no vote" }
-        if raft.canServe, items.filter({ $0.index > raft.commitIndex }).count > 1 { return "two changes of the group at once" }
+        if items.count > 2, raft.canServe, items.filter({ $0.index > raft.commitIndex }).count > 1 {
+            return "two changes of the group at once"
+        }
         return nil
     }
 
@@ -38,12 +42,7 @@ package enum RaftInvariants {
         let first = log.firstCachedIndex
         if first > raft.appliedIndex.next { return "entries that are not applied are not in memory" }
         // The newest entries stand for all: the check is made after every step, on caches of any size.
-        var index = max(first, LogIndex(log.lastIndex.rawValue - min(log.lastIndex.rawValue, 31)))
-        guard let cached = log.entries(from: index, through: log.lastIndex) else { return "the cache has a gap" }
-        for entry in cached {
-            if entry.index != index || log.term(at: index) != entry.term { return "the cache differs at \(index)" }
-            index = index.next
-        }
+        if let index = log.firstWrongCached(amongLast: 32) { return "the cache differs at \(index)" }
         return nil
     }
 
@@ -96,7 +95,7 @@ package enum RaftInvariants {
     private static func progressViolation(_ raft: Raft) -> String? {
         guard raft.role == .leader else { return nil }
         for peer in raft.progress {
-            let name = "peer \(peer.peer)"
+            var name: String { "peer \(peer.peer)" }
             if peer.matchIndex >= peer.nextIndex { return "\(name): next \(peer.nextIndex) is known to match" }
             if peer.matchIndex > raft.lastIndex { return "\(name): matches beyond the log" }
             if peer.nextIndex > raft.lastIndex.next { return "\(name): next lies beyond the log's end" }
@@ -115,6 +114,8 @@ package enum RaftInvariants {
         var term: Term
         var vote: NodeID?
         var role: Role
+        /// Votes of its term may still elect it.
+        var isStanding: Bool
         var leader: NodeID?
         var commitIndex: LogIndex
         var commitTerm: Term?
@@ -129,6 +130,7 @@ package enum RaftInvariants {
             term = raft.term
             vote = raft.vote
             role = raft.role
+            isStanding = raft.role == .candidate || raft.votesSoFar != nil
             leader = raft.leader
             commitIndex = raft.commitIndex
             commitTerm = raft.term(at: raft.commitIndex)
@@ -154,7 +156,7 @@ package enum RaftInvariants {
             {
                 return "a leader changed its own log"
             }
-            if old.role != .leader, old.role != .candidate, raft.role == .leader, old.vote != nil {
+            if old.role != .leader, !old.isStanding, raft.role == .leader, old.vote != nil {
                 return "a leader came out of nowhere"
             }
         }
@@ -162,6 +164,9 @@ package enum RaftInvariants {
         if raft.log.baseIndex < old.baseIndex { return "the log's base went back" }
         if old.commitIndex >= raft.log.baseIndex, raft.term(at: old.commitIndex) != old.commitTerm {
             return "the committed entry \(old.commitIndex) changed"
+        }
+        if old.lastTerm == raft.term, raft.lastIndex < old.lastIndex {
+            return "entries of the present term's leader were removed"
         }
         if raft.appliedIndex < old.appliedIndex { return "the applied index went back" }
         if raft.durableSequence < old.durableSequence { return "a durable write is not durable any more" }

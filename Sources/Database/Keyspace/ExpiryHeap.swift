@@ -75,7 +75,7 @@ final class ExpiryHeap {
         if index == count { return }
         self[index] = last
         last.entry.heapIndex = index
-        siftDown(index)
+        if !isPlanted("heapStaysUnsorted") { siftDown(index) }
         siftUp(index)
     }
 

@@ -43,7 +43,8 @@ final class OpenRecords {
         list.removeAll { $0.toOpaque() == Unmanaged.passUnretained(record).toOpaque() }
         check(list.count == count - 1, "a record is open until its end")
         for keyspace in record.keyspaces {
-            keyspace.recordedVersion = list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
+            keyspace.recordedVersion =
+                isPlanted("oneRecordEndsAll") ? 0 : list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
         }
     }
 

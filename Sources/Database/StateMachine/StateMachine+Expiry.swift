@@ -28,7 +28,8 @@ extension StateMachine {
     /// Where keys are not removed (DEBUG SET-ACTIVE-EXPIRE 0), system records still are.
     private var soonest: (deadline: Int64, keyspace: Keyspace)? {
         var soonest: (deadline: Int64, keyspace: Keyspace)?
-        for keyspace in execution.keyspaces[(execution.removesExpiredKeys ? 0 : Execution.databases)...] {
+        for keyspace in execution.keyspaces[(execution.removesExpiredKeys ? 0 : Execution.databases)...] where keyspace.count > 0
+        {
             guard let deadline = keyspace.nextDeadline else { continue }
             if let known = soonest, known.deadline <= deadline { continue }
             soonest = (deadline, keyspace)

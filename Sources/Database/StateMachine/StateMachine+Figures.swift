@@ -56,17 +56,23 @@ extension StateMachine {
 
 extension Keyspace {
     /// The digest of all keys, whatever their order.
-    func digest(withVersions: Bool) -> Digest {
+    func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
         var sum = Digest()
         let number = ByteBuffer(capacity: 32)
         forEachSegment { segment in
+            if segment.count == 0 { return }
             for index in 0..<Segment.slots {
                 guard let entry = segment.entry(at: index) else { continue }
+                if let known = cache?[entry] {
+                    sum.add(known)
+                    continue
+                }
                 var digest = Digest(entry.key, seed: seed)
                 digest.append(UInt64(entry.type.rawValue))
                 digest.append(UInt64(bitPattern: entry.deadline ?? -1))
                 if withVersions { digest.append(entry.version) }
                 digest.append(content(entry, number))
+                cache?[entry] = digest
                 sum.add(digest)
             }
         }

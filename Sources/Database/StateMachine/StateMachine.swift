@@ -117,7 +117,7 @@ package final class StateMachine {
         execution.isRead = false
         execution.entryIndex = index
         execution.scriptOrders.entryBegins(index)
-        execution.random = RandomGenerator(seed: header.seed)
+        if !isPlanted("seedOutlivesEntry") { execution.random = RandomGenerator(seed: header.seed) }
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         open = OpenEntry(index: index, term: term, reader: reader)
@@ -159,7 +159,7 @@ package final class StateMachine {
     }
 
     private func forgetEarlierRuns() {
-        for run in runsBegun { runsOver(of: run.owner, before: run.incarnation) }
+        for run in runsBegun where !isPlanted("keepEarlierRuns") { runsOver(of: run.owner, before: run.incarnation) }
         runsBegun.removeAll()
     }
 
@@ -196,9 +196,9 @@ package final class StateMachine {
             let number = segment.first + UInt64(entry.segmentItems)
             entry.segmentItems += 1
             guard let session = sessions[segment.owner], session.incarnation == segment.incarnation,
-                number == session.lastApplied + 1 || isPlanted(.executeAgain) && number == session.lastApplied
+                number == session.lastApplied + 1 || isPlanted("executeAgain") && number == session.lastApplied
             else {
-                meets(.carriedOutOnce)
+                meets("carriedOutOnce")
                 statistics.itemsSkipped += 1
                 continue
             }
@@ -333,7 +333,7 @@ package final class StateMachine {
     ) {
         check(open == nil && !execution.isSuspended, "nobody reads in the middle of an entry")
         check(command.scope(of: arguments) == .read || command.runsScript, "only commands of scope read and scripts are read")
-        execution.now = time
+        execution.now = isPlanted("readExpiresKeys") ? max(time, readTime) : time
         execution.observedTime = max(time, readTime)
         execution.random = RandomGenerator(seed: random)
         execution.isRead = true

@@ -61,10 +61,21 @@ package final class CommandTable: Sendable {
     /// What a cluster of this version has of these commands.
     func at(_ version: ClusterVersion) -> CommandTable {
         let all = whole ?? self
-        let hasLater = all.commands.contains { command in
+        let place = Int(version.rawValue)
+        return all === CommandTable.standard && place < CommandTable.standardAt.count
+            ? CommandTable.standardAt[place] : all.narrowed(to: version)
+    }
+
+    /// Made once: every state that is loaded or read back needs some.
+    private static let standardAt = (0...ClusterVersion.newest.rawValue).map {
+        standard.narrowed(to: max(ClusterVersion(rawValue: $0), .first))
+    }
+
+    private func narrowed(to version: ClusterVersion) -> CommandTable {
+        let hasLater = commands.contains { command in
             command.definition.version > version || command.subcommands.contains { $0.definition.version > version }
         }
-        return hasLater ? CommandTable(all, at: version) : all
+        return hasLater ? CommandTable(self, at: version) : self
     }
 
     /// The command of a name, containers included.

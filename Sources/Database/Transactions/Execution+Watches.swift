@@ -159,7 +159,7 @@ extension Execution {
         for watcher in broken {
             forgetRecords(watcher)
             watches.forgetKeys(watcher)
-            setRecord(.watch, brokenRecord(watcher.client), ByteView("!"))
+            if !isPlanted("brokenWatchUnrecorded") { setRecord(.watch, brokenRecord(watcher.client), ByteView("!")) }
         }
         endCommand()
     }

@@ -10,7 +10,7 @@ extension Node {
     package func output(of connection: ConnectionID) -> ByteBuffer? {
         guard let client = clients[connection.rawValue] else { return nil }
         // Whoever was told to close behind its output gets no more replies; what it has is older than the hold.
-        if !holdsReplies || client.isLeaving { return client.output }
+        if !holdsReplies || client.isLeaving || isPlanted("holdLeaks") { return client.output }
         if !client.output.isEmpty && !client.isListedForOutput {
             client.isListedForOutput = true
             heldOutput.append(connection)
@@ -29,7 +29,9 @@ extension Node {
         check(holdsReplies, "held replies are released")
         holdsReplies = false
         statistics.holdTime.record(now.instant - holdBegan)
-        for connection in heldOutput where clients[connection.rawValue] != nil { effects.clientOutput.append(connection) }
+        for connection in heldOutput where clients[connection.rawValue] != nil && !isPlanted("heldRepliesStay") {
+            effects.clientOutput.append(connection)
+        }
         for connection in heldCloses where clients[connection.rawValue] != nil {
             effects.closeClients.append((connection, afterOutput: true))
         }

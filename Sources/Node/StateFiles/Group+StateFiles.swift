@@ -185,7 +185,8 @@ extension Group {
         if files.toDiscard.isEmpty { return }
         var kept: [FileName] = []
         for name in files.toDiscard {
-            if files.serving.contains(where: { $0.file == name }) || files.readsBack.contains(where: { $0.file.name == name })
+            if files.serving.contains(where: { $0.file == name }) && !isPlanted("discardUnderRead")
+                || files.readsBack.contains(where: { $0.file.name == name })
                 || selfCheck?.file?.name == name
             {
                 kept.append(name)

@@ -16,7 +16,8 @@ extension Group {
         applyCommitted()
         files.fetching = nil
         let outcome = raft.installed(
-            index: file.index, term: file.term, configuration: fetching.writer?.header.configuration, now: node.now)
+            index: file.index, term: file.term,
+            configuration: isPlanted("installWithoutMembers") ? nil : fetching.writer?.header.configuration, now: node.now)
         switch outcome {
         case .notNeeded:
             files.toDiscard.append(file.name)
@@ -64,11 +65,11 @@ extension Group {
         machine.loadLibraries()
         node.timeScripts(of: machine)
         machine.awaitOrders(afterEach: node.options.scriptStretch)
-        machine.execution.deliveries.audience = (node.id, node.incarnation)
+        if !isPlanted("installWithoutAudience") { machine.execution.deliveries.audience = (node.id, node.incarnation) }
         machine.execution.deliveries.showsCalls = !node.monitors.isEmpty
         // What has changed meanwhile was not seen here.
         machine.tellsOfChanges = old.tellsOfChanges
-        node.invalidateAll()
+        if !isPlanted("installKeepsCaches") { node.invalidateAll() }
         old.abandon()
         files.retired.append(old)
         expiryEntry = nil
@@ -97,6 +98,7 @@ extension Group {
             connection.repliesAreOff = true
             connection.isClosing = true
             node.effects.closeClients.append((connection.id, afterOutput: true))
+            meets("repliesUnknown")
             closed += 1
         }
         node.statistics.clientsClosedForUnknown += UInt64(closed)

@@ -119,8 +119,9 @@ extension Group {
         if fetching.fileID == 0 && isGivenUp(from: fetching.index) { return }
         guard let link = node.openLink(to: fetching.from) else { return }
         if fetching.link != link.id {
+            if fetching.received > 0 { meets("fetchResumed") }
             fetching.link = link.id
-            fetching.requested = fetching.received
+            if !isPlanted("fetchOnOldLink") { fetching.requested = fetching.received }
         }
         // The first piece tells which file it is, and how long.
         let limit = fetching.fileID == 0 ? node.options.stateFiles.pieceBytes : fetching.byteCount

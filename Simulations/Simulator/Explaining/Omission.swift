@@ -1,0 +1,36 @@
+import Base
+import Node
+
+/// Something that a run can do without: a failure that stays does not depend on it.
+package struct Omission: Sendable {
+    package let name: String
+    /// Whether a run has it.
+    package let isIn: @Sendable (RunOptions) -> Bool
+    package let apply: @Sendable (inout RunOptions) -> Void
+
+    /// Kinds of clients and of work, and each kind of fault.
+    package static let all: [Omission] =
+        features
+        + FaultKind.allCases.map { kind in
+            Omission(
+                name: kind.rawValue, isIn: { $0.faultWeights.contains { $0.kind == kind } },
+                apply: { $0.faultWeights.removeAll { $0.kind == kind } })
+        }
+
+    private static let features: [Omission] = [
+        setting("snapshots", \.takesSnapshots, false), setting("generators", \.generatorCount, 0),
+        setting("streams", \.streamerCount, 0), setting("scans", \.scans, false), setting("expiry", \.expiryClientCount, 0),
+        setting("bankers", \.bankerCount, 0), setting("listeners", \.listenerCount, 0), setting("keepers", \.keeperCount, 0),
+        Omission(name: "waiters", isIn: { $0.consumerCount > 0 }, apply: { ($0.producerCount, $0.consumerCount) = (0, 0) }),
+        setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
+        setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin), setting("rot", \.disksRot, false),
+        setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
+        setting("coincidences", \.coincidesOneIn, 0), setting("otherClients", \.clientCount, 1),
+    ]
+
+    private static func setting<Value: Equatable & Sendable>(
+        _ name: String, _ path: any WritableKeyPath<RunOptions, Value> & Sendable, _ off: Value
+    ) -> Omission {
+        Omission(name: name, isIn: { $0[keyPath: path] != off }, apply: { $0[keyPath: path] = off })
+    }
+}

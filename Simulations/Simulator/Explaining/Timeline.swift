@@ -1,0 +1,61 @@
+/// The end of a run for people: a space-time picture, and the last events of each node.
+///
+/// It is made of the lines of the trace, as nothing else is left of a run in which a node has stopped the process.
+package struct Timeline {
+    private static let rowsMax = 40
+    private static let eventsMax = 6
+
+    /// By node, from 1: what it is now, and its last lines.
+    private var lanes: [Character] = []
+    private var events: [[String]] = []
+    private var rows: [(time: Substring, lanes: [Character], text: String)] = []
+
+    package init() {}
+
+    /// Takes a line of the trace. Those of clusters that go on from a cut are indented, and passed over.
+    package mutating func add(_ line: String) {
+        let words = line.split(separator: " ")
+        guard line.first != " ", words.count > 3, words[1] == "s" else { return }
+        let text = words.dropFirst(2).joined(separator: " ")
+        guard words[2] == "node", words.count > 4, let node = Int(words[3]), (1...64).contains(node) else {
+            if ["fault:", "blocked:", "phase:", "members", "the"].contains(words[2]) { addRow(words[0], lanes, text) }
+            return
+        }
+        while lanes.count < node {
+            lanes.append(" ")
+            events.append([])
+        }
+        if words[4] != "reads" { events[node - 1] = events[node - 1].suffix(Timeline.eventsMax - 1) + [line] }
+        var row = lanes
+        switch (words[4], words.count > 5 ? words[5] : "") {
+        case ("starts", _): (row[node - 1], lanes[node - 1]) = ("o", "|")
+        case ("crashes", _): (row[node - 1], lanes[node - 1]) = ("X", " ")
+        case ("is", "leader"): (row[node - 1], lanes[node - 1]) = ("L", "#")
+        case ("is", "follower"): (row[node - 1], lanes[node - 1]) = ("F", "|")
+        case ("is", _): (row[node - 1], lanes[node - 1]) = ("C", ":")
+        default: return
+        }
+        addRow(words[0], row, text)
+    }
+
+    private mutating func addRow(_ time: Substring, _ lanes: [Character], _ text: String) {
+        rows.append((time, lanes, text))
+        if rows.count > Timeline.rowsMax { rows.removeFirst() }
+    }
+
+    /// Time goes down, and each node has a column.
+    package var lines: [String] {
+        func pad(_ text: some StringProtocol, _ width: Int) -> String {
+            String(repeating: " ", count: max(0, width - text.count)) + text
+        }
+        var lines = [
+            pad("seconds", 10) + lanes.indices.map { pad("\($0 + 1)", 3) }.joined() + "   # leads, | follows, : campaigns"
+        ]
+        for row in rows {
+            let marks = lanes.indices.map { pad($0 < row.lanes.count ? String(row.lanes[$0]) : "", 3) }
+            lines.append(pad(row.time, 10) + marks.joined() + "   " + row.text)
+        }
+        for (node, last) in events.enumerated() { lines += ["", "last events of node \(node + 1):"] + last.map { "  " + $0 } }
+        return lines
+    }
+}

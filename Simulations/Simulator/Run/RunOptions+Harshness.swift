@@ -1,0 +1,66 @@
+import Base
+import Consensus
+import Node
+import Storage
+
+extension RunOptions {
+    /// Of four runs with faults one stays as it is, one gets some of the harsh kinds, and two are storms.
+    mutating func drawHarshness(keepsDuration: Bool) {
+        var random = RandomGenerator(seed: seed ^ 0x6861_7273_68)
+        let degree = random.index(below: 4)
+        if faultWeights.isEmpty || degree == 0 { return }
+        if degree >= 2 {
+            drawStorm(&random)
+            // Its timeouts are a quarter as long.
+            if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
+        }
+        var kinds = FaultKind.harsh
+        random.permute(&kinds)
+        let weight = max(1, faultWeights.reduce(0) { $0 + $1.weight } / 4)
+        faultWeights += kinds.prefix(2 + random.index(below: 3)).map { ($0, weight) }
+    }
+
+    /// Short timeouts and a few kinds of short faults: dozens of leaders, logs that differ, and nodes that fall behind the log.
+    private mutating func drawStorm(_ random: inout RandomGenerator) {
+        raft.electionTimeoutMin = .milliseconds(60)
+        raft.electionTimeoutMax = .milliseconds(120)
+        raft.heartbeatInterval = .milliseconds(25)
+        raft.inFlightMax = random.choice(of: [1, 2, 8, 32])
+        // When all has healed, the timeouts must suit the machines.
+        if delay.lowerBound > .milliseconds(1) { delay = .microseconds(500)...Nanoseconds.microseconds(1_500) }
+        disk.stallFactor = 4
+        clientCount = min(clientCount, 5)
+        thinkTime = max(thinkTime, .milliseconds(20))
+        patience = .milliseconds(50)...Nanoseconds.milliseconds(1_000)
+        faultInterval = .milliseconds(random.choice(of: [60, 150]))
+        faultDuration = .milliseconds(random.choice(of: [30, 100, 200]))
+        var kinds: [FaultKind] = [.huntLeaders, .isolateLeader, .transferLeadership, .splitGroups, .pauseLeader, .crashLeader]
+        random.permute(&kinds)
+        kinds =
+            kinds.prefix(2) + [
+                random.choice(of: [.resetLink, .resetNode]),
+                random.choice(of: FaultKind.usual.filter { $0 != .figure8 && $0 != .doubleVote }),
+            ]
+        faultWeights = kinds.map { ($0, 1) } + (changesMembers ? [(.changeMembers, 3)] : [])
+        if !changesMembers, random.chance(1, in: 4) { faultWeights.append((.emptyDisk, 1)) }
+        raft.cacheBytesMax = random.choice(of: [1, 2_000, 64 << 20])
+        writesInline = writesInline && random.chance(1, in: 2)
+        snapshotInterval = max(snapshotInterval, .milliseconds(100))
+        streamPause = max(streamPause, .milliseconds(10))
+        if limits.wholeBytesMax > 64 || random.chance(1, in: 3) {
+            ballastBytes = 12_000
+            limits.pieceBytesMax = max(limits.pieceBytesMax, 5_000)
+            capacity = max(capacity, 1 << 16)
+        }
+        stateFiles = RunOptions.drawStateFiles(&random)
+        // A file has to be done between two faults.
+        stateFiles.busyTurnBytes = max(stateFiles.busyTurnBytes, 1_000)
+        stateFiles.idleTurnBytes = max(stateFiles.idleTurnBytes, 4_000)
+        stateFiles.busyBytesPerSecond = 32 << 20
+        stateFiles.pieceBytes = 4096
+        if random.chance(1, in: 2) { return }
+        stateFiles.logBytesMin = random.choice(of: [1 << 14, 1 << 16])
+        stateFiles.tailBytes = 0
+        log.segmentBytes = random.choice(of: [4, 8]) * 4096
+    }
+}

@@ -1,0 +1,131 @@
+import Base
+import Consensus
+import Node
+
+/// What the checks of the inside remember of a node.
+struct Inside {
+    /// An entry, ordered as logs that end with it are in an election (paper, section 5.4.1).
+    typealias Position = (term: Term, index: LogIndex)
+
+    var memory: RaftInvariants.Memory?
+    var hardState = HardState(term: .zero)
+    var last: Position = (.zero, .zero)
+    var durable: Position = (.zero, .zero)
+    /// The end of its log in each term in which it was a candidate.
+    var campaigns: [Term: Position] = [:]
+    /// What any node knew to be committed, from the turn on that began at this time of the node's clock.
+    var commits: [(at: Instant, index: LogIndex)] = []
+
+    mutating func noteTurn(at instant: Instant, committed: LogIndex) {
+        if commits.last?.index != committed { commits.append((instant, committed)) }
+    }
+}
+
+/// Holds what nodes believe against what is so. A wrong belief is found when it arises: to do harm it would need a crash or an election in
+/// the next microseconds, too.
+extension Simulation {
+    /// After a turn, before its commits and elections are noted.
+    func observeInside(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        if let memory = machine.inside.memory, let broken = RaftInvariants.violation(from: memory, to: raft) {
+            throw Violation(.progress, "node \(machine.id): \(broken)")
+        }
+        machine.inside.memory = RaftInvariants.Memory(raft)
+        let durable = (term: raft.term(at: raft.durableIndex) ?? .zero, index: raft.durableIndex)
+        if durable != machine.inside.durable, durable.index > raft.baseIndex, !had(machine.id, durable) {
+            throw Violation(
+                .durability,
+                "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, and its disk never had it")
+        }
+        machine.inside.durable = durable
+        try judgeVote(machine, raft)
+        if raft.role == .leader { try judgeLeader(machine, raft) }
+        try judgeReads(machine, node)
+        if options.changesMembers { try judgeMembers(machine, raft) }
+    }
+
+    private func machine(of id: NodeID) -> Machine? { Int(id.rawValue) <= machines.count ? machines[Int(id.rawValue) - 1] : nil }
+
+    private func had(_ id: NodeID, _ entry: Inside.Position) -> Bool {
+        machine(of: id)?.disk.promises?.had(entry.index, of: entry.term) ?? false
+    }
+
+    /// Counted here, so that a mistake in `Configuration` does not hide itself.
+    private func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
+        configuration.voters.count(where: holds) * 2 > configuration.voters.count
+    }
+
+    private func judgeVote(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let (state, last) = (HardState(term: raft.term, vote: raft.vote), (term: raft.lastTerm, index: raft.lastIndex))
+        defer { (machine.inside.hardState, machine.inside.last) = (state, last) }
+        guard state != machine.inside.hardState, let vote = raft.vote else { return }
+        if raft.role == .candidate { machine.inside.campaigns[raft.term] = last }
+        // Who came back with less takes over votes that it has not given now.
+        guard raft.leader == nil, !raft.isReturning, last == machine.inside.last,
+            let other = self.machine(of: vote)?.inside.campaigns[raft.term], other < last
+        else { return }
+        throw Violation(
+            .vote, "node \(machine.id), whose log ends with \(last), votes for node \(vote), whose log ends with \(other)")
+    }
+
+    private func judgeLeader(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let term = raft.term
+        if machine.seen.ledTerm != term,
+            !isMajority(
+                of: raft.configuration, { self.machine(of: $0)?.disk.promises?.hadVote(for: machine.id, in: term) ?? false })
+        {
+            throw Violation(.vote, "node \(machine.id) leads term \(term), and no majority of the disks had a vote for it")
+        }
+        // What is committed may have come by a state file.
+        if raft.lastIndex <= committed.lastIndex { return }
+        for peer in raft.peers where peer.matchIndex > committed.lastIndex {
+            guard let term = raft.term(at: peer.matchIndex), !had(peer.peer, (term, peer.matchIndex)) else { continue }
+            throw Violation(
+                .durability, "node \(machine.id) counts on entry \(peer.matchIndex) at node \(peer.peer), whose disk never had it"
+            )
+        }
+        let index = raft.commitIndex
+        guard index > committed.lastIndex, index >= raft.termStart else { return }
+        // A change of the members may have been appended behind the commit, in the same turn.
+        if isMajority(of: raft.configuration, { had($0, (term, index)) }) { return }
+        if isMajority(of: raft.configuration(at: index), { had($0, (term, index)) }) { return }
+        throw Violation(.durability, "node \(machine.id) commits entry \(index), which no majority of the disks had")
+    }
+
+    private func judgeReads(_ machine: Machine, _ node: Node) throws(Violation) {
+        while let read = node.readsServed?.popLast() {
+            guard let known = machine.inside.commits.last(where: { $0.at <= read.since }), read.from < known.index else {
+                continue
+            }
+            throw Violation(
+                .readIndex, "node \(machine.id) serves reads at entry \(read.from) that came when \(known.index) was committed")
+        }
+    }
+
+    /// A node that is as far as any has the members that were committed.
+    private func judgeMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        guard raft.commitIndex == membership.index, membership.configuration.newestID != NodeID(0) else { return }
+        let voters = raft.configuration(at: raft.commitIndex).voters
+        if voters == membership.configuration.voters { return }
+        throw Violation(
+            .vote,
+            "at entry \(raft.commitIndex) node \(machine.id) has the voters \(voters), others \(membership.configuration.voters)")
+    }
+
+    /// A start finds all that the run before had on its disk, unless the disk has lost something.
+    func judgeStart(_ machine: Machine) throws(Violation) {
+        guard let raft = machine.node?.raft, let promises = machine.disk.promises else { return }
+        let (written, durable) = (promises.hardState, machine.inside.durable)
+        promises.recovered(raft)
+        machine.inside = Inside(hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.inside.campaigns)
+        if machine.hasForgotten || machine.isSpoiled { return }
+        if raft.term < written.term || raft.term == written.term && written.vote != nil && raft.vote != written.vote {
+            throw Violation(.durability, "node \(machine.id) had written \(written), and starts with \(machine.inside.hardState)")
+        }
+        // A log that a state file has emptied was of another history.
+        if durable.index > raft.baseIndex, raft.lastIndex > raft.baseIndex, raft.term(at: durable.index) != durable.term {
+            throw Violation(
+                .durability, "node \(machine.id) starts without entry \(durable.index) of term \(durable.term), which was durable"
+            )
+        }
+    }
+}

@@ -1,0 +1,58 @@
+import Base
+import Harness
+import Simulator
+
+/// Makes a failing run smaller for as long as it fails in the same way: shorter, with fewer nodes, kinds of clients and kinds of faults.
+struct Shrinker {
+    /// Whatever is left out changes the course of events, so each smaller run gets several.
+    private static let variants: UInt64 = 12
+
+    private var request: Request
+    private let signature: String
+
+    /// Prints the smallest run that was found, and how it ends. The exit code is that of the seed.
+    static func explain(_ request: Request) -> Int32 {
+        let first = Trial(request: request).run()
+        guard let signature = first.signature else { return fail("seed \(request.first) keeps all promises", 0) }
+        tell(first.report.prefix(2).joined(separator: "\n") + "\n")
+        var shrinker = Shrinker(request: request, signature: signature)
+        shrinker.shrink()
+        let last = Trial(request: shrinker.request, isTraced: true).run()
+        let left = Omission.all.filter { $0.isIn(shrinker.options) }.map(\.name)
+        tell("\nsmallest: kvsim \(request.first)\(shrinker.request.shape)\n")
+        tell("it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", "))\n\n")
+        tell((last.timeline.lines + [""] + last.report.prefix(2)).joined(separator: "\n") + "\n")
+        return 1
+    }
+
+    private var options: RunOptions { request.options(seed: request.first) }
+
+    private mutating func shrink() {
+        shorten()
+        for nodes in [1, 3] where nodes < options.nodeCount && request.cut == nil { attempt { $0.nodes = nodes } }
+        omit(Omission.all.filter { $0.isIn(options) }.map(\.name)[...])
+        shorten()
+    }
+
+    private mutating func shorten() {
+        while case let half = options.duration.rawValue / 2_000_000, half >= 50, attempt({ $0.duration = .milliseconds(half) }) {}
+    }
+
+    /// All of them at once, or else by halves.
+    private mutating func omit(_ names: ArraySlice<String>) {
+        if names.isEmpty || attempt({ $0.without += names }) || names.count == 1 { return }
+        omit(names.prefix(names.count / 2))
+        omit(names.dropFirst(names.count / 2))
+    }
+
+    @discardableResult
+    private mutating func attempt(_ change: (inout Request) -> Void) -> Bool {
+        var smaller = request
+        change(&smaller)
+        let outcome = Trial(request: smaller, variants: Shrinker.variants).run()
+        guard outcome.signature == signature, let failure = outcome.failure else { return false }
+        request = smaller
+        request.variant = failure.variant
+        return true
+    }
+}

@@ -1,0 +1,56 @@
+import Base
+
+/// Keeps the digest of one state machine up to date, for a checker that asks after every entry: only keys with a new version are read again.
+///
+/// It trusts that no value changes without its version, as records of the state do. Compare with `StateMachine.digest` now and then.
+package final class DigestCache {
+    /// What tells one content of a key from another.
+    private struct Stamp: Equatable {
+        var address: UInt = 0
+        var version: UInt64 = 0
+    }
+
+    private static let slotBits: UInt64 = 12
+
+    /// Whose digest it is.
+    package let machine: StateMachine
+    /// By a hash of the address; a key whose slot another one has taken is read again.
+    @exclusivity(unchecked) private var slots = Array(repeating: (stamp: Stamp(), digest: Digest()), count: 1 << slotBits)
+    private let empty: Digest
+
+    package init(_ machine: StateMachine) {
+        self.machine = machine
+        var empty = Digest()
+        empty.append(0)
+        self.empty = empty
+    }
+
+    /// The same as `machine.digest()`.
+    package func digest() -> Digest {
+        check(machine.open == nil, "the state has a digest between two entries")
+        var digest = machine.headDigest
+        for keyspace in machine.execution.databases {
+            digest.append(keyspace.count == 0 ? empty : keyspace.digest(withVersions: true, cache: self))
+        }
+        let system = machine.execution.system
+        if system.count > 0 { digest.append(system.digest(withVersions: true, cache: self)) }
+        return digest
+    }
+
+    subscript(entry: Entry) -> Digest? {
+        get {
+            let slot = slots[place(entry)]
+            return slot.stamp == stamp(entry) ? slot.digest : nil
+        }
+        set { slots[place(entry)] = newValue.map { (stamp(entry), $0) } ?? (Stamp(), Digest()) }
+    }
+
+    private func place(_ entry: Entry) -> Int {
+        Int((UInt64(UInt(bitPattern: entry.pointer)) &* 0x9E37_79B9_7F4A_7C15) >> (64 - DigestCache.slotBits))
+    }
+
+    private func stamp(_ entry: Entry) -> Stamp {
+        let aside = entry.type == .stream ? unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion : 0
+        return Stamp(address: UInt(bitPattern: entry.pointer), version: max(entry.version, aside))
+    }
+}

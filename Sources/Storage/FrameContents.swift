@@ -1,0 +1,24 @@
+import Base
+import Consensus
+
+/// Reads what a single write of a log promises, for a checker that watches the disk.
+package struct FrameContents {
+    private let secret: LogSecret
+
+    package init(of identity: NodeIdentity) { secret = LogSecret(salt: identity.salt) }
+
+    /// Reports the entries and hard states in `block`, in order; nothing where it is no frame of this log.
+    package func read(_ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void) {
+        guard let frame = FrameHeader.decode(block, secret: secret), frame.totalBytes <= block.count else { return }
+        var offset = LogFormat.frameHeaderBytes
+        let end = offset + frame.byteCount
+        while offset < end, case .good(let record, _) = RecordHeader.decode(block.slice(offset, end - offset), secret: secret) {
+            if record.type == .entry { entry(LogIndex(record.index), Term(record.term)) }
+            if record.type == .hardState {
+                hardState(
+                    HardState(term: Term(record.term), vote: record.index == 0 ? nil : NodeID(UInt32(clamping: record.index))))
+            }
+            offset += record.totalBytes
+        }
+    }
+}
