@@ -47,6 +47,9 @@ package struct Configuration: Equatable, Sendable {
     /// Whether `node` votes, in either set.
     package func isVoter(_ node: NodeID) -> Bool { voters.contains(node) || outgoing.contains(node) }
 
+    /// How many of the voters are a majority.
+    package var majority: Int { voters.count / 2 + 1 }
+
     /// Whether those for which `holds` answers true are a quorum: a majority of the voters, and of the outgoing ones too.
     package func isQuorum(_ holds: (NodeID) -> Bool) -> Bool {
         Self.isMajority(of: voters, holds) && (outgoing.isEmpty || Self.isMajority(of: outgoing, holds))

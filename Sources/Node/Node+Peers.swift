@@ -223,6 +223,8 @@ extension Node {
         log(.info, "linked with node \(hello.sender), run \(hello.incarnation), at \(link.address)\(proof)")
         tellClientAddress(on: link)
         channelOpened(to: hello.sender, incarnation: hello.incarnation, on: link)
+        // Ahead of any vote: whoever is elected knows the clocks of a majority.
+        sayPresence(on: link)
         group.raft.peerReset(hello.sender, isConnected: true, now: now, random: random.next())
         if group.sentTo?.leader == hello.sender { group.sentTo = nil }
     }

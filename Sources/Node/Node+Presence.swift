@@ -17,6 +17,7 @@ extension Node {
     func keepLinksAlive() {
         guard links.values.contains(where: \.isOpen) else {
             presenceAt = .never
+            if clock.voters.quorum != group.raft.configuration.majority { compareClocks() }
             return
         }
         if presenceAt == .never { presenceAt = now.instant }
@@ -26,6 +27,7 @@ extension Node {
         presenceAt = now.instant + Node.presenceInterval
         // What the others promised must be known after a power loss of all nodes, too.
         for index in peers.indices { keepMemory(index) }
+        compareClocks()
         countAnswered()
         recentTimes.turn(now.instant)
         let vitals = group.machine.clusterVersion >= .third ? self.vitals : nil
@@ -46,14 +48,15 @@ extension Node {
         group.lookAfterWaiting()
     }
 
-    /// Says what room there is and who is reached, and of a leader how far its own disk is, so that the others remember it (`PeerMemory`).
-    private func sayPresence(on link: PeerLink, _ vitals: Vitals?) {
+    /// Says what room there is, who is reached, what the clock shows, and of a leader how far its own disk is, so that the others remember it (`PeerMemory`).
+    func sayPresence(on link: PeerLink, _ vitals: Vitals? = nil) {
         let raft = group.raft
         let start = PeerFrame.begin(.presence, group: .first, colour: .none, in: link.output)
         link.output.append(integer: raft.term.rawValue)
         link.output.append(integer: raft.role == .leader ? raft.durableIndex.rawValue : 0)
         room.encode(into: link.output)
         encodeReach(into: link.output)
+        encodeClock(on: link)
         if let vitals { vitals.encode(into: link.output) }
         PeerFrame.end(start, in: link.output)
         listForOutput(link)
@@ -73,6 +76,7 @@ extension Node {
             judgeRoom()
         }
         if let nodes = Node.reach(&reader) { peers[position].reaches = nodes }
+        takeClock(&reader, of: position, on: link)
         if let vitals = Vitals(&reader) {
             peers[position].vitals = vitals
             peers[position].commitAtVitals = group.raft.commitIndex

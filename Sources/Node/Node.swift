@@ -128,7 +128,9 @@ package final class Node {
     /// Work counted by the end of the last turn, and how fast what is behind it goes.
     var workBefore: UInt64 = 0
     var pace: BackgroundPace
-    var clock = ClusterClock()
+    var clock: ClusterClock
+    /// What the log said last of the clock, and when it may say more.
+    var clockReport = (isWrong: false, notBefore: Instant(nanoseconds: 0))
     /// The incarnation is on disk: only then does the node speak.
     var isIncarnationDurable = false
     /// What has to be on disk before the node speaks again and is not there yet (`Node+Standing`).
@@ -202,6 +204,7 @@ package final class Node {
         state.isReturning = recovered.log.isReturning
         recollection = Recollection(hardState: state.hardState, lastIndex: state.lastIndex)
         self.options = options
+        clock = ClusterClock(tolerance: options.clockTolerance)
         pace = BackgroundPace(options.stateFiles)
         id = options.id
         log = recovered.log
@@ -252,7 +255,7 @@ package final class Node {
     /// Takes one event. What it leads to is appended to `effects`, at the latest by the next `turnEnded`.
     package func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects) {
         check(now.instant >= self.now.instant, "monotonic time does not go back")
-        self.now = Now(instant: now.instant, wall: clock.time(now, log: max(group.machine.time, group.lastStamp)))
+        setTime(now)
         swap(&self.effects, &effects)
         defer { swap(&self.effects, &effects) }
         switch event {

@@ -29,6 +29,8 @@ package struct NodeOptions: Sendable {
     package var goneAfter = Nanoseconds.milliseconds(30_000)
     /// Without a link with another node for this long, also the one of the two dials that is dialled else (`Node.dialDue`).
     package var forlornAfter = Nanoseconds.milliseconds(5_000)
+    /// Wall clocks that differ by no more than this agree (`ClusterClock`).
+    package var clockTolerance = Nanoseconds.milliseconds(100)
     /// How long clients may use what they keep (CLIENT TRACKING) while no leader is known, and so no changes.
     package var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
     /// Instructions that scripts go on for in one turn. No result depends on it.

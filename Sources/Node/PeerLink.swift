@@ -24,6 +24,8 @@ final class PeerLink {
     var signOfLifeAt = Instant(nanoseconds: 0)
     /// When bytes came last.
     var heardAt: Instant
+    /// What the other side's monotonic clock showed in its last sign of life, and when that came.
+    var peerInstant: (told: Instant, heardAt: Instant)?
     /// The other side has said more than hello.
     var hasSpoken = false
     /// Refused: nothing more is read, and the driver closes it when it has sent why.
@@ -63,6 +65,8 @@ struct PeerState {
     var vitals: Vitals?
     /// What was committed here when they came: what is committed later is no lag of theirs.
     var commitAtVitals = LogIndex.zero
+    /// What its wall clock showed last.
+    var clock: ClusterClock.Reading?
     /// It was heard in this run.
     var wasMet = false
     /// Where it takes clients, when it has said so.

@@ -9,7 +9,7 @@ import Testing
     }
 
     @Test func aRightClockIsTaken() {
-        var clock = ClusterClock()
+        var clock = ClusterClock(tolerance: .milliseconds(100))
         for step in 1...100 {
             let time = clock.time(now(UInt64(step), wall: 50_000 + Int64(step)), log: WallTime(microseconds: 1))
             #expect(time.milliseconds == 50_000 + Int64(step) && clock.ahead == 0)
@@ -18,7 +18,7 @@ import Testing
 
     /// A node whose clock is set right before it leads brings nothing of the wrong time into the log.
     @Test func aClockThatWasSetRightIsTaken() {
-        var clock = ClusterClock()
+        var clock = ClusterClock(tolerance: .milliseconds(100))
         let log = WallTime(microseconds: 50_000_000)
         #expect(clock.time(now(10, wall: 3_650_000), log: log).milliseconds == 3_650_000)
         #expect(clock.time(now(20, wall: 50_020), log: log).milliseconds == 50_020 && clock.ahead == 0)
@@ -26,7 +26,7 @@ import Testing
 
     /// Behind the log's time, time goes on a little slower until the clock has caught up.
     @Test func timeNeitherGoesBackNorStandsStill() {
-        var clock = ClusterClock()
+        var clock = ClusterClock(tolerance: .milliseconds(100))
         let log = WallTime(microseconds: 50_000_000)
         var last = clock.time(now(0, wall: 40_000), log: log)
         #expect(last.milliseconds == 50_000 && clock.ahead == 10_000_000)
@@ -41,7 +41,7 @@ import Testing
         #expect(clock.ahead == 0)
     }
 
-    /// A leader whose clock is ahead for a moment, or clocks that are set back: locks run out and waiting clients time out all the same.
+    /// All clocks are ahead for a moment, and are set back: locks run out and waiting clients time out all the same.
     @Test func timeLimitsHoldAfterAClockWasWrong() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
@@ -49,6 +49,7 @@ import Testing
         let machine = cluster.machines[leader]
         let (client, waiting) = (cluster.connect(machine), cluster.connect(machine))
         cluster.now.wall.microseconds += 3_600_000_000
+        cluster.run(milliseconds: 300)
         cluster.send("SET a 1\r\n", client, machine)
         cluster.run(milliseconds: 100)
         cluster.now.wall.microseconds -= 3_600_000_000
@@ -65,5 +66,74 @@ import Testing
         #expect(
             answer.hasPrefix(":0\r\n") && answer.contains("the cluster's time is 3599 s ahead of this node's clock"), "\(answer)")
         #expect(cluster.take(waiting, machine) == "*-1\r\n")
+    }
+
+    /// Milliseconds that the time of a new entry is ahead of the true time.
+    private func error(of cluster: MiniCluster) throws -> Int64 {
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        #expect(cluster.ask("SET stamp 1", cluster.machines[leader], milliseconds: 1) == "+OK\r\n")
+        return try #require(cluster.machines[leader].node).machine.time.milliseconds - cluster.now.wall.milliseconds
+    }
+
+    @Test(arguments: [600_000, -600_000, 300, -300] as [Int64])
+    func aLeaderWhoseClockJumpsMovesNothing(by jump: Int64) throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.machines[cluster.elect()]
+        #expect(cluster.ask("SET lock me PX 1000", leader) == "+OK\r\n")
+        leader.clockError = jump
+        #expect(try error(of: cluster) == 0)
+        cluster.run(milliseconds: 950)
+        #expect(cluster.ask("EXISTS lock", leader, milliseconds: 40) == ":1\r\n")
+        #expect(cluster.ask("EXISTS lock", leader) == ":0\r\n")
+        let warning = "this node's clock is \(abs(jump) == 300 ? "300 ms" : "600 s") \(jump > 0 ? "ahead of" : "behind")"
+        for machine in cluster.machines {
+            #expect(cluster.ask("KV.STATUS", machine).contains(warning) == (machine === leader))
+            #expect(machine.lines.count { $0.contains("clock") } == (machine === leader ? 1 : 0))
+        }
+        leader.clockError = 0
+        #expect(!cluster.ask("KV.STATUS", leader).contains("clock"))
+    }
+
+    /// Whoever is elected after all were down, its first entry has the true time: also the time without any node has passed.
+    @Test(arguments: 0..<5, [600_000, -600_000] as [Int64])
+    func twoOfFiveStartWithWrongClocks(first: Int, by jump: Int64) throws {
+        let cluster = try MiniCluster(5)
+        #expect(try error(of: cluster) == 0)
+        for index in 0..<5 { cluster.crash(index) }
+        cluster.run(milliseconds: 5000)
+        for index in [first, (first + 1) % 5] { cluster.machines[index].clockError = jump }
+        for machine in cluster.machines { try cluster.start(machine) }
+        #expect(try error(of: cluster) == 0)
+    }
+
+    /// Two clocks that differ outvote nobody: the one that jumped is told by the monotonic clock.
+    @Test(arguments: [0, 1], [600_000, -600_000] as [Int64])
+    func aClockJumpsWhileANodeIsDown(place: Int, by jump: Int64) throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.elect()
+        cluster.crash((leader + 2) % 3)
+        cluster.run(milliseconds: 2500)
+        cluster.machines[(leader + place) % 3].clockError = jump
+        cluster.run(milliseconds: 1000)
+        #expect(try error(of: cluster) == 0)
+    }
+
+    @Test(arguments: [0, 1]) func ofTwoClocksThatDifferAtAStartTheEarlierCounts(wrong: Int) throws {
+        let cluster = try MiniCluster(3)
+        #expect(try error(of: cluster) == 0)
+        for index in 0..<3 { cluster.crash(index) }
+        cluster.machines[wrong].clockError = 600_000
+        for machine in cluster.machines.prefix(2) { try cluster.start(machine) }
+        #expect(try error(of: cluster) == 0)
+    }
+
+    @Test func readingsThatCameLateOutvoteNobody() {
+        var clock = ClusterClock(tolerance: .milliseconds(100))
+        let present = now(20_000, wall: 70_000)
+        _ = clock.time(present, log: WallTime(microseconds: 0))
+        let late = ClusterClock.Reading(offsets: 40_000_000...50_000_100, takenAt: present.instant)
+        clock.compare(with: .init(others: [late, late], quorum: 2), at: present.instant)
+        #expect(clock.time(present, log: WallTime(microseconds: 0)) == present.wall && !clock.isOutvoted)
     }
 }

@@ -33,6 +33,8 @@ final class MiniCluster {
         /// What was answered with HTTP.
         var answers: [WebRequestID: HTTPResponse] = [:]
         var exit: Int32?
+        /// Milliseconds that its wall clock is ahead.
+        var clockError: Int64 = 0
         /// Bytes that its disk has left for state files and parts.
         var roomForGrowing = Int.max
         /// What was read, in order.
@@ -92,6 +94,11 @@ final class MiniCluster {
         for machine in machines { try start(machine) }
     }
 
+    /// What the clocks of a machine show.
+    private func clocks(_ machine: Machine) -> Now {
+        Now(instant: now.instant, wall: WallTime(microseconds: now.wall.microseconds + machine.clockError * 1000))
+    }
+
     func start(_ machine: Machine) throws {
         machine.exit = nil
         var options = NodeOptions(
@@ -106,7 +113,7 @@ final class MiniCluster {
         configure(&options)
         machine.node = try Node(
             options: options, identity: NodeIdentity(clusterID: clusterID, nodeID: machine.id, salt: 7),
-            recovering: machine.disk, now: now, entropy: UInt64(machine.id.rawValue) * 977 + now.instant.nanoseconds,
+            recovering: machine.disk, now: clocks(machine), entropy: UInt64(machine.id.rawValue) * 977 + now.instant.nanoseconds,
             into: &machine.effects)
     }
 
@@ -133,16 +140,16 @@ final class MiniCluster {
         let id = ConnectionID(nextClient)
         nextClient += 1
         let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000")
-        machine.node?.handle(opened, now: now, into: &machine.effects)
+        machine.node?.handle(opened, now: clocks(machine), into: &machine.effects)
         return id
     }
 
     func send(_ text: String, _ client: ConnectionID, _ machine: Machine) {
-        Array(text.utf8).withView { machine.node?.handle(.clientBytes(client, $0), now: now, into: &machine.effects) }
+        Array(text.utf8).withView { machine.node?.handle(.clientBytes(client, $0), now: clocks(machine), into: &machine.effects) }
     }
 
     func disconnect(_ client: ConnectionID, _ machine: Machine) {
-        machine.node?.handle(.clientClosed(client), now: now, into: &machine.effects)
+        machine.node?.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
     }
 
     /// A deaf client reads what its node has for it, and goes on reading.
@@ -176,7 +183,7 @@ final class MiniCluster {
             guard let node = machine.node, !isDone(node) else { return }
             now.instant = now.instant + .microseconds(500)
             now.wall.microseconds += 500
-            node.handle(.turnEnded, now: now, into: &machine.effects)
+            node.handle(.turnEnded, now: clocks(machine), into: &machine.effects)
             let operations = machine.operations + machine.effects.disk
             machine.operations = []
             machine.effects.disk = []
@@ -196,7 +203,7 @@ final class MiniCluster {
     private func step(_ index: Int) -> Bool {
         let machine = machines[index]
         guard let node = machine.node, machine.exit == nil, !paused.contains(index) else { return false }
-        node.handle(.turnEnded, now: now, into: &machine.effects)
+        node.handle(.turnEnded, now: clocks(machine), into: &machine.effects)
         let hasMoved = carryOut(index)
         // A node that asks for its next turn at once has not settled.
         return hasMoved || node.nextDeadline <= now.instant
@@ -219,7 +226,7 @@ final class MiniCluster {
             if let other = wires["\(index)/\(link.rawValue)"], !silent.contains(index), !silent.contains(other.machine),
                 let peer = machines[other.machine].node
             {
-                bytes.withView { peer.handle(.peerBytes(other.link, $0), now: now, into: &machines[other.machine].effects) }
+                bytes.withView { peer.handle(.peerBytes(other.link, $0), now: clocks(machines[other.machine]), into: &machines[other.machine].effects) }
             }
         }
         for (client, isEnabled) in effects.reading {
@@ -233,7 +240,7 @@ final class MiniCluster {
             moved = true
         }
         for client in effects.awaitArrival where gone.contains(client.rawValue) {
-            node.handle(.clientOutputLost(client), now: now, into: &machine.effects)
+            node.handle(.clientOutputLost(client), now: clocks(machine), into: &machine.effects)
             machine.awaited.removeAll { $0.connection == client }
         }
         let awaited = machine.awaited
@@ -242,7 +249,7 @@ final class MiniCluster {
         }
         machine.awaited = awaited.filter { hasLeft($0) == false }
         for one in awaited where hasLeft(one) == true {
-            node.handle(.clientOutputLeft(one.connection), now: now, into: &machine.effects)
+            node.handle(.clientOutputLeft(one.connection), now: clocks(machine), into: &machine.effects)
             moved = true
         }
         machine.operations += effects.disk
@@ -260,7 +267,7 @@ final class MiniCluster {
         }
         for (client, _) in effects.closeClients {
             machine.closed.insert(client.rawValue)
-            node.handle(.clientClosed(client), now: now, into: &machine.effects)
+            node.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
         }
         for link in effects.closePeers { cut(index, link) }
         for peer in effects.dial {
@@ -286,7 +293,7 @@ final class MiniCluster {
             machine.reads.append((name, offset))
             let bytes = machine.disk.files[name].map { Array($0[offset..<min($0.count, offset + count)]) } ?? []
             bytes.withView {
-                machine.node?.handle(.diskRead(number: operation.number, $0), now: now, into: &machine.effects)
+                machine.node?.handle(.diskRead(number: operation.number, $0), now: clocks(machine), into: &machine.effects)
             }
             return
         case .extend where refusesGrowingFiles, .publish where refusesGrowingFiles:
@@ -312,35 +319,35 @@ final class MiniCluster {
             machine.disk.files[name] = nil
             machine.disk.files[name.temporary] = nil
         }
-        machine.node?.handle(.diskCompleted(number: operation.number), now: now, into: &machine.effects)
+        machine.node?.handle(.diskCompleted(number: operation.number), now: clocks(machine), into: &machine.effects)
     }
 
     private func refuse(_ operation: DiskOperation, _ machine: Machine, _ reason: String = "the disk is full") {
-        machine.node?.handle(.diskRefused(number: operation.number, reason: reason), now: now, into: &machine.effects)
+        machine.node?.handle(.diskRefused(number: operation.number, reason: reason), now: clocks(machine), into: &machine.effects)
     }
 
     private func dial(_ index: Int, _ peer: NodeID) {
         let target = Int(peer.rawValue) - 1
         let isSevered = severed.contains { $0 == (min(index, target), max(index, target)) }
         guard let other = machines[target].node, !isSevered, !silent.contains(index), !silent.contains(target) else {
-            machines[index].node?.handle(.peerDialFailed(to: peer, reason: "refused"), now: now, into: &machines[index].effects)
+            machines[index].node?.handle(.peerDialFailed(to: peer, reason: "refused"), now: clocks(machines[index]), into: &machines[index].effects)
             return
         }
         let (mine, theirs) = (PeerLinkID(nextLink), PeerLinkID(nextLink + 1))
         nextLink += 2
         wires["\(index)/\(mine.rawValue)"] = (target, theirs)
         wires["\(target)/\(theirs.rawValue)"] = (index, mine)
-        other.handle(.peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), now: now, into: &machines[target].effects)
-        machines[index].node?.handle(.peerDialled(mine, to: peer), now: now, into: &machines[index].effects)
+        other.handle(.peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), now: clocks(machines[target]), into: &machines[target].effects)
+        machines[index].node?.handle(.peerDialled(mine, to: peer), now: clocks(machines[index]), into: &machines[index].effects)
     }
 
     /// Ends a link: both sides hear of it.
     private func cut(_ index: Int, _ link: PeerLinkID) {
-        machines[index].node?.handle(.peerClosed(link), now: now, into: &machines[index].effects)
+        machines[index].node?.handle(.peerClosed(link), now: clocks(machines[index]), into: &machines[index].effects)
         if let other = wires.removeValue(forKey: "\(index)/\(link.rawValue)") {
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
             if silent.contains(index) || silent.contains(other.machine) { return }
-            machines[other.machine].node?.handle(.peerClosed(other.link), now: now, into: &machines[other.machine].effects)
+            machines[other.machine].node?.handle(.peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
         }
     }
 
@@ -367,7 +374,7 @@ final class MiniCluster {
         for (key, other) in wires.sorted(by: { $0.key < $1.key }) where key.hasPrefix("\(index)/") {
             wires[key] = nil
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
-            machines[other.machine].node?.handle(.peerClosed(other.link), now: now, into: &machines[other.machine].effects)
+            machines[other.machine].node?.handle(.peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
         }
     }
 

@@ -132,6 +132,13 @@ import Testing
         }
     }
 
+    @Test func aLeaderThatTrustsItsOwnClockIsFound() {
+        expectFound(.trustOwnClock, seeds: 1...20) { options in
+            options.faultWeights = [(.wallJump, 2), (.crashNode, 1)]
+            options.faultInterval = .milliseconds(200)
+        }
+    }
+
     @Test func forgettingAVoteIsFound() {
         expectFound(.skipVotePersistence, seeds: 1...40) { options in
             options.faultWeights = [(.doubleVote, 1)]

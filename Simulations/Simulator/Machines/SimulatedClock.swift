@@ -15,6 +15,8 @@ package struct SimulatedClock: Sendable {
     private let epoch: Int64
     /// How much the wall clock is ahead, in microseconds.
     package var wallOffset: Int64 = 0
+    /// Whether somebody has set it wrong.
+    var wasSet = false
 
     /// A clock that shows `origin` nanoseconds at the simulation's time `base`.
     package init(

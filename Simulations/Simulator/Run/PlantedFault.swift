@@ -101,6 +101,8 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     case deafNode
     /// Keys with a time to live are gone too soon.
     case expireEarly
+    /// A leader stamps entries by its own clock, whatever the others show.
+    case trustOwnClock
     /// A page of a scan lacks an element.
     case hideScanned
     /// A node asks for a block of a file that does not exist.
@@ -231,7 +233,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .executeTwice: [.exactlyOnce, .linearizability]
         case .loseReply: [.liveness, .reply]
         case .deafNode: [.liveness, .convergence]
-        case .expireEarly: [.expiry]
+        case .expireEarly, .trustOwnClock: [.expiry]
         case .hideScanned: [.scan]
         case .strayWrite: [.diskContract]
         }

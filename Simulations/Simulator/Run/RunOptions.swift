@@ -214,6 +214,7 @@ package struct RunOptions: Sendable {
             self.nodeCount = nodeCount ?? 3
             faultWeights = [(.forgottenCopy, 4), (.emptyDisk, 1), (.crashNode, 1)]
         }
+        if planted == .trustOwnClock { faultWeights = [(.wallJump, 2), (.crashNode, 1)] }
         disksRot = random.chance(1, in: 10) || planted == .trimTooFar
         reportsOwnCloses = random.chance(1, in: 2)
         // A generator of its own.

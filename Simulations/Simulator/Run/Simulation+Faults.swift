@@ -293,17 +293,4 @@ extension Simulation {
     private func pause(_ machine: Machine) {
         machine.pausedUntil = max(machine.pausedUntil, time + faultSpan())
     }
-
-    private func disturbClock(_ kind: FaultKind) {
-        let machine = faultRandom.choice(of: machines)
-        if kind == .wallJump {
-            let bound = faultRandom.choice(of: [1_000, 1_000_000, 3_600_000_000] as [UInt64])
-            machine.clock.wallOffset += Int64(faultRandom.next(below: 2 * bound)) - Int64(bound)
-            latestWallOffset = max(latestWallOffset, machine.clock.wallOffset)
-        } else {
-            machine.clock.setDrift(Int64(faultRandom.next(below: 100_000)) - 50_000, at: time)
-            machine.wakeAt = .never
-            scheduleWake(machine)
-        }
-    }
 }

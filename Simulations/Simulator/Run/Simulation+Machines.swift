@@ -48,6 +48,9 @@ extension Simulation {
         let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
         let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
         var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members)
+        // Clocks that nobody has set are the right ones.
+        let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
+        result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
         result.raft = options.raft
         result.raft.id = machine.id
         // There are no users here: a connection's first command is proposed in the turn in which it comes.

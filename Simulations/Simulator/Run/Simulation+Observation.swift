@@ -54,6 +54,7 @@ extension Simulation {
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended {
             machine.seen.appliedIndex = node.machine.appliedIndex
             try observeState(machine, node)
+            try observeTime(machine, node)
             if isOpening { try openIfDecided(node) }
             try observeWaiting(machine, node)
         }

@@ -82,22 +82,13 @@ extension Node {
         [
             group.files.logDamage.map { "a part of the log can't be read: \($0)" },
             group.files.failure.map { "the last state file was given up: \($0)" },
-            clock.ahead > Node.clockDifferenceMax ? clockWarning : nil,
+            clockWarning,
             room.standing == .enough
                 ? nil
                 : "the disk has \(room.free >> 20) MiB left, and this node keeps back \((room.needed >> 20) + 1) MiB"
                     + (refusedForRoom == .nothing ? "" : "; writes are refused until there is room"),
         ]
         .compactMap { $0 }.joined(separator: "; ")
-    }
-
-    /// Microseconds of difference between clocks that are worth a word.
-    static let clockDifferenceMax: Int64 = 1_000_000
-
-    /// The log's time came from a clock that was ahead of this node's.
-    var clockWarning: String {
-        "the cluster's time is \(clock.ahead / 1_000_000) s ahead of this node's clock: a clock was, or is, wrong; time limits go on, "
-            + "moments that clients name (EXPIREAT) come early. Keep the clocks of all nodes right (NTP)"
     }
 
     func answerSave(_ body: (ClientConnection) -> Void) {

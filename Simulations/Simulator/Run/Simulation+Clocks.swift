@@ -1,0 +1,35 @@
+import Base
+import Node
+
+/// Clocks that are set or drift, and what the log's time may make of them.
+extension Simulation {
+    func disturbClock(_ kind: FaultKind) {
+        var machine = faultRandom.choice(of: machines)
+        if kind == .wallJump {
+            // In every other run the wrong clocks stay a minority.
+            let wrong = machines.filter(\.clock.wasSet)
+            if options.seed % 2 == 0, (wrong.count + 1) * 2 >= machines.count, let first = wrong.first { machine = first }
+            machine.clock.wasSet = true
+            let bound = faultRandom.choice(of: [1_000, 1_000_000, 3_600_000_000] as [UInt64])
+            machine.clock.wallOffset += Int64(faultRandom.next(below: 2 * bound)) - Int64(bound)
+            latestWallOffset = max(latestWallOffset, machine.clock.wallOffset)
+        } else {
+            machine.clock.setDrift(Int64(faultRandom.next(below: 100_000)) - 50_000, at: time)
+            machine.wakeAt = .never
+            scheduleWake(machine)
+        }
+    }
+
+    /// While the clocks that were set are a minority, no entry has a time far ahead of the others: keys would be gone that have time left.
+    func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
+        guard phase == .safety, node.hasFirstMembers, machines.count(where: \.clock.wasSet) * 2 < options.nodeCount,
+            let latest = machines.lazy.filter({ !$0.clock.wasSet }).map({ $0.clock.now(at: self.time).wall }).max()
+        else { return }
+        // Jumps of up to a second may hide in a slow round trip, and monotonic clocks drift by a twentieth.
+        let bound = 2_000_000 + Int64(time.nanoseconds / 20_000)
+        let ahead = node.machine.time.microseconds - latest.microseconds
+        if ahead > bound {
+            throw Violation(.expiry, "the log's time at node \(machine.id) is \(ahead / 1000) ms ahead of all right clocks")
+        }
+    }
+}
