@@ -70,8 +70,8 @@ package struct Progress: Sendable {
     var readmissionIndex: LogIndex?
     /// Its removal is in the log, and not applied yet: it gets no more entries.
     var isLeaving = false
-    /// Where the log ended at the last look at a learner.
-    var learningGoal: LogIndex?
+    /// What a learner has to reach: where the log ended when this round began.
+    var learningRound: (goal: LogIndex, began: Instant)?
 
     static let usualDelayAtFirst = Nanoseconds.milliseconds(5)
 

@@ -77,16 +77,17 @@ extension Raft {
         return isActive(progress[position]) && !progress[position].isReturning
     }
 
-    /// Gives learners the vote, one after the other, when each has everything that the log held at the last look.
+    /// Gives learners the vote, one after the other, when each is less than an election timeout behind (thesis, section 4.2.1).
     mutating func promoteLearners() {
         check(role == .leader, "only a leader changes the group")
         if configuration.learners.isEmpty { return }
         var near: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
-            if let goal = progress[position].learningGoal, progress[position].matchIndex >= goal, near == nil {
-                near = progress[position].peer
+            if let round = progress[position].learningRound, clock - round.began <= options.electionTimeoutMax {
+                if progress[position].matchIndex < round.goal { continue }
+                near = near ?? progress[position].peer
             }
-            progress[position].learningGoal = log.lastIndex
+            progress[position].learningRound = (log.lastIndex, clock)
         }
         guard let near, isCounted(near), mayChangeMembers else { return }
         let next = configuration.changed(by: .promote(near))

@@ -159,6 +159,22 @@ import Testing
         #expect(leader.raft.role == .follower)
     }
 
+    /// Entries come every 50 ms, and the learner answers so many of them late.
+    @Test(arguments: [(3, true), (15, false)] as [(UInt64, Bool)])
+    func aLearnerOnASlowLinkVotesWhileWritesGoOn(lag: UInt64, votes: Bool) {
+        var leader = Solo(configuration: Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(3)]))
+        leader.becomeLeader()
+        for _ in 0..<40 {
+            _ = leader.propose("x")
+            leader.pass(.milliseconds(50))
+            leader.sync()
+            let last = leader.raft.lastIndex.rawValue
+            leader.accept(last, from: 2)
+            if last > lag { leader.accept(last - lag, from: 3) }
+        }
+        #expect(leader.raft.role == .leader && leader.raft.configuration.isVoter(NodeID(3)) == votes)
+    }
+
     // MARK: A lost channel
 
     @Test func aFollowerThatLosesItsLeadersChannelCampaignsSoon() {
