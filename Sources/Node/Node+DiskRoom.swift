@@ -90,10 +90,15 @@ extension Node {
         }
     }
 
+    /// What all nodes that share a disk keep back on it.
+    func keptBack(on disk: DiskRoom) -> UInt64 {
+        ([room] + peers.map(\.room)).reduce(0) { $0 + ($1.fileSystem == disk.fileSystem ? $1.needed : 0) }
+    }
+
     /// Works out how this node stands, and what the cluster can take.
     func judgeRoom() {
         let before = room.standing
-        let shared = peers.reduce(room.needed) { $0 + ($1.room.fileSystem == room.fileSystem ? $1.room.needed : 0) }
+        let shared = keptBack(on: room)
         if log.isWithoutPlace {
             room.standing = .none
             withoutPlaceSince = withoutPlaceSince ?? now.instant
@@ -157,7 +162,7 @@ extension Node {
         if room.standing != .enough { short.append((id, room)) }
         if short.isEmpty { return "the disks have room" }
         return short.sorted { $0.0 < $1.0 }.map { node, room in
-            "node \(node) has \(room.free >> 20) MiB of disk left and keeps back \((room.needed >> 20) + 1)"
+            "node \(node) has \(room.free >> 20) MiB of disk left and keeps back \((keptBack(on: room) >> 20) + 1)"
         }.joined(separator: ", ")
     }
 
@@ -189,6 +194,8 @@ extension Node {
             guard case .command(let inner) = table.resolve(readArguments) else { return false }
             (command, words) = (inner, readArguments)
         }
+        // Workers that drain a queue make room.
+        if ["lmove", "blmove", "rpoplpush", "brpoplpush"].contains(command.fullName) { return false }
         return command.flags.contains(.denyOOM)
             || command.categories.contains(.scripting) && group.machine.scriptMayGrow(command, words)
     }

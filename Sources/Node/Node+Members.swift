@@ -19,6 +19,7 @@ extension Node {
                 .notice,
                 "node \(peer) joins at \(peers[place].address.isEmpty ? "an address not known here" : peers[place].address)")
         }
+        for index in peers.indices where peers[index].address.isEmpty { peers[index].address = address(of: peers[index].id) }
         learnAddresses()
         isTurnWanted = true
     }

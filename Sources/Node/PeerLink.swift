@@ -44,7 +44,8 @@ final class PeerLink {
 /// What a node knows of another member.
 struct PeerState {
     let id: NodeID
-    let address: String
+    /// Empty until the log says it, of a node that came while this one was away.
+    var address: String
     /// The link in use, open or in its handshake.
     var link: PeerLinkID?
     var isDialling = false

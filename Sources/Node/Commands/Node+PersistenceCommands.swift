@@ -83,9 +83,10 @@ extension Node {
             group.files.logDamage.map { "a part of the log can't be read: \($0)" },
             group.files.failure.map { "the last state file was given up: \($0)" },
             clockWarning,
+            room.standing == .none ? "the node stands still, as its log has no room" : nil,
             room.standing == .enough
                 ? nil
-                : "the disk has \(room.free >> 20) MiB left, and this node keeps back \((room.needed >> 20) + 1) MiB"
+                : "the disk has \(room.free >> 20) MiB left, and this node keeps back \((keptBack(on: room) >> 20) + 1) MiB"
                     + (refusedForRoom == .nothing ? "" : "; writes are refused until there is room"),
         ]
         .compactMap { $0 }.joined(separator: "; ")
