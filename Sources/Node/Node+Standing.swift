@@ -58,6 +58,9 @@ extension Node {
     /// There is no log. A restored state begins without one, and without sessions of nodes; with them it is the state file of a node whose log was
     /// removed, and with it everything that came after the file, and what the node had promised.
     func requireNewState() {
+        if let place = options.damagedFiles {
+            return comeBackWithLess("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
+        }
         if group.machine.nodesWithRuns.isEmpty { return }
         let loss = "its log is missing, and with it what came after entry \(group.machine.appliedIndex)"
         if peers.isEmpty { return log(.error, "\(loss): this node goes on without that") }

@@ -50,7 +50,7 @@ struct Startup {
         describe(clients[0])
 
         var effects = NodeEffects()
-        let node = try recover(identity, from: directory, into: &effects)
+        let node = try recoverOrRepair(identity, from: directory, into: &effects)
         directory.endRecovery()
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         let statistics = node.driverStatistics
@@ -121,6 +121,29 @@ struct Startup {
         options.node.server.operatingSystem = ProcessInformation.operatingSystem
         options.node.server.clientAddress = options.clientAddress.host
         options.node.server.clientPort = clients.address.port
+    }
+
+    /// Recovers. Where files are damaged and the other nodes can be a majority without this one, it begins without them, and gets its state from those.
+    private mutating func recoverOrRepair(
+        _ identity: NodeIdentity, from directory: DataDirectory, into effects: inout NodeEffects
+    ) throws(StorageError) -> Node {
+        let place = "\(directory.path)/\(DataDirectory.damagedName)"
+        try directory.finishSettingAside()
+        if directory.hasDamagedFiles { options.node.damagedFiles = place }
+        do {
+            return try recover(identity, from: directory, into: &effects)
+        } catch {
+            guard case .damaged = error, options.node.members.count >= 3 else { throw error }
+            if directory.hasDamagedFiles {
+                logger.log(.error, "files were damaged here before, and are still in '\(place)': the node does not repair itself twice")
+                throw error
+            }
+            logger.log(.error, "\(error); remove '\(place)' when this node votes again, and check its disk")
+        }
+        try directory.setDamagedFilesAside()
+        options.node.damagedFiles = place
+        effects = NodeEffects()
+        return try recover(identity, from: directory, into: &effects)
     }
 
     /// Recovers, and tells how far it is once that takes longer than a second.

@@ -93,6 +93,13 @@ extension ClusterTests {
             try cluster.up()
             for number in 0..<20 { try cluster.expect("set", "key:\(number)", "value") }
             try cluster.expect("cluster", "down")
+            // The first time it mends itself.
+            try damage(2, of: cluster)
+            #expect(try cluster.up().ending == .exited(0))
+            #expect(files.fileExists(atPath: "\(cluster.data)/node-2/damaged/log-0000000000000001"))
+            try waitUntil("node 2 votes") { try cluster.run("transfer-leader", "--to", "2").ending == .exited(0) }
+            for number in 0..<20 { #expect(try cluster.expect("getset", "key:\(number)", "other").contains("value")) }
+            try cluster.expect("cluster", "down")
             try damage(2, of: cluster)
             let up = try cluster.up()
             #expect(up.ending == .exited(0) && up.output.contains("leader"), "\(up)")

@@ -206,6 +206,13 @@ import Testing
         #expect(third.exit == nil)
     }
 
+    @Test func nodesWhoseFilesWereAllDamagedBeginNoEmptyCluster() throws {
+        let cluster = try MiniCluster(3) { $0.damagedFiles = "damaged" }
+        #expect(cluster.elect() == -1)
+        cluster.run(milliseconds: 100)
+        #expect(cluster.ask("GET key", cluster.machines[0]).hasPrefix("-LOADING"))
+    }
+
     /// The clock was set back between the two runs: a number is not used twice all the same.
     @Test func aRunWithAnOldNumberEndsAndTheNextHasANewOne() throws {
         let cluster = try MiniCluster(3)
