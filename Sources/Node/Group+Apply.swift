@@ -33,11 +33,7 @@ extension Group {
     private func apply(_ entries: [LogEntry]) -> Int {
         var count = 0
         for entry in entries {
-            switch entry.kind {
-            case .command: entry.payload.withView { applyBatch($0, entry) }
-            case .empty, .configuration: machine.applyEmpty(index: entry.index, term: entry.term)
-            }
-            if machine.isSuspended || isOutdated { break }
+            if !apply(entry) { break }
             if entry.kind == .empty { raiseVersion() }
             count += 1
             if !partsToRecord.isEmpty { node.recordWaitingParts() }
@@ -62,32 +58,30 @@ extension Group {
         deliveries.entriesApplied()
     }
 
-    /// Applies an entry, or goes on with it, until a script is suspended.
-    private func applyBatch(_ payload: ByteView, _ entry: LogEntry) {
-        let machine = machine
-        if machine.isSuspended {
-            goOn(payload)
-            if machine.isSuspended { return }
-        } else {
-            if let proposed = proposedAt.first, proposed.index == entry.index { noteContact(proposed.instant) }
-            machine.begin(payload: payload, index: entry.index, term: entry.term)
-        }
-        while machine.nextItem() {
+    /// Applies an entry, or goes on with it; false where a script is suspended, or this release can't follow.
+    private func apply(_ entry: LogEntry) -> Bool {
+        // Each is counted once for the entry, not for every item.
+        let node: Node = node
+        let (machine, deliveries, nobody) = (machine, machine.execution.deliveries, node.discardingWriter)
+        if !machine.isSuspended, let proposed = proposedAt.first, proposed.index == entry.index { noteContact(proposed.instant) }
+        let isApplied = machine.apply(entry, goingOn: goOn) {
             node.statistics.commandsApplied += 1
             let item = machine.current
             if item.owner == node.id && (item.incarnation == node.incarnation || isPlanted("answerEarlierRun")) {
-                applyOwn(item)
+                applyOwn(item, node, machine)
             } else {
-                machine.execute(reply: node.discardingWriter)
+                machine.execute(reply: nobody)
             }
-            if machine.isSuspended || item.kind == .notice && !followVersion() { return }
-            if !machine.execution.deliveries.isEmpty || !node.caches.readsWithin.isEmpty { node.deliver(by: item) }
+            if machine.isSuspended { return true }
+            if item.kind == .notice && !followVersion() { return false }
+            if !deliveries.isEmpty || !node.caches.readsWithin.isEmpty { node.deliver(by: item) }
+            return true
         }
-        machine.end()
-        if !machine.execution.deliveries.isEmpty { node.deliver() }
+        if isApplied && !deliveries.isEmpty { node.deliver() }
+        return isApplied
     }
 
-    private func applyOwn(_ item: StateMachine.Item) {
+    private func applyOwn(_ item: StateMachine.Item, _ node: Node, _ machine: StateMachine) {
         guard let connection = node.clients[item.connection] else {
             if item.kind == .notice, let taken = proposals.takenAt(item.number) { noteContact(taken) }
             // The client left before its answer; the command is executed all the same.
@@ -119,6 +113,7 @@ extension Group {
 
     /// A command of this node's client was carried out, whose reply stands in the output from `before` on.
     func finishOwn(_ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from before: Int) {
+        let (node, machine): (Node, StateMachine) = (node, machine)
         if item.kind == .transaction {
             node.endOwnTransaction()
         } else if let tracking = connection.tracking, case .command(let command) = machine.resolution {

@@ -34,24 +34,31 @@ extension StateMachine {
     /// - Parameter nobody: a writer that discards.
     /// - Returns: false where a script is suspended: the same entry is to be given again.
     @discardableResult func apply(_ entry: LogEntry, replies nobody: ReplyWriter) -> Bool {
-        switch entry.kind {
-        case .command:
-            return entry.payload.withView { payload in
-                if isSuspended {
-                    goOn(payload: payload)
-                    if isSuspended { return false }
-                } else {
-                    begin(payload: payload, index: entry.index, term: entry.term)
-                }
-                while nextItem() {
-                    execute(reply: nobody)
-                    if isSuspended { return false }
-                }
-                end()
-                return true
-            }
-        case .empty, .configuration:
+        apply(entry, goingOn: { goOn(payload: $0) }) {
+            execute(reply: nobody)
+            return true
+        }
+    }
+
+    /// The one loop that applies an entry, or goes on with it behind a suspended script.
+    ///
+    /// - Parameters:
+    ///   - goingOn: lets the suspended item go on, with the entry's payload.
+    ///   - carryOut: executes the current item; false to stop for good.
+    /// - Returns: whether the entry is applied.
+    @inline(__always)
+    func apply(_ entry: LogEntry, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
+        guard entry.kind == .command else {
             applyEmpty(index: entry.index, term: entry.term)
+            return true
+        }
+        return entry.payload.withView { payload in
+            if isSuspended { goingOn(payload) } else { begin(payload: payload, index: entry.index, term: entry.term) }
+            while !isSuspended && nextItem() {
+                if !carryOut() { return false }
+            }
+            if isSuspended { return false }
+            end()
             return true
         }
     }
