@@ -11,6 +11,12 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(
         ["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"],
         .when(configuration: .release)),
+    // What debug builds, and so all tests, do for releases (docs/decisions/0055-release-builds.md).
+    .unsafeFlags(
+        [
+            "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only",
+            "-Xllvm", "-sil-disable-pass=send-non-sendable", "-Xllvm", "-sil-disable-pass=mandatory-redundant-load-elimination",
+        ], .when(configuration: .release)),
 ]
 
 /// With CORACLE_STATIC=1 (`make archive`) the system's libraries are inside the programs, too.
@@ -110,6 +116,8 @@ let package = Package(
             ["ArgumentParsing", "Base", "RESP", "Database", "Differential", "Harness", "kvd"]),
         // What applying commands costs by itself; driven by Tests/performance/commands.
         program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database"]),
+        // A fixed exchange of three nodes and their clients; driven by Tests/performance/instructions.
+        program("kvexchange", path: "Tests/performance/exchange", ["Base", "Consensus", "Storage", "Node"]),
         // A Lua program by itself; driven by Tests/performance/lua.
         program("kvlua", path: "Tests/performance/interpreter", ["Base", "Lua"]),
 

@@ -20,6 +20,13 @@
 ///   - condition: what must hold.
 ///   - message: the invariant in words, as it must hold ("a vote is given at most once in a term").
 @inlinable @inline(__always)
+package func check(_ condition: Bool, _ message: StaticString, file: StaticString = #fileID, line: UInt = #line) {
+    if !condition { checkFailed(message, file: file, line: line) }
+}
+
+/// The same with a message that is put together. Literals take the other form: each inlined copy of this one has the
+/// optimizer work through the making of a `String`.
+@inlinable @inline(__always) @_disfavoredOverload
 package func check(
     _ condition: @autoclosure () -> Bool,
     _ message: @autoclosure () -> String,
@@ -33,4 +40,9 @@ package func check(
 @inline(never) @usableFromInline
 func checkFailed(_ message: String, file: StaticString, line: UInt) -> Never {
     fatalError("invariant does not hold: \(message)", file: file, line: line)
+}
+
+@inline(never) @usableFromInline
+func checkFailed(_ message: StaticString, file: StaticString, line: UInt) -> Never {
+    checkFailed(message.description, file: file, line: line)
 }

@@ -39,6 +39,13 @@ package struct ByteReader {
     /// The next LEB128 integer (see `ByteBuffer.append(variable:)`), or nil when it is cut short or longer than 64 bits.
     @inlinable
     package mutating func variable() -> UInt64? {
+        guard offset < view.count, case let byte = view[offset], byte < 0x80 else { return longVariable() }
+        offset += 1
+        return UInt64(byte)
+    }
+
+    @usableFromInline
+    mutating func longVariable() -> UInt64? {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while offset < view.count {

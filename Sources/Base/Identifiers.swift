@@ -1,17 +1,21 @@
 /// A node of the cluster, 1 and up. 0 is "none" on the wire and never a node.
+@frozen @usableFromInline
 package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt32
     @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
-    @usableFromInline package static func < (a: NodeID, b: NodeID) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func < (a: NodeID, b: NodeID) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: NodeID, b: NodeID) -> Bool { a.rawValue == b.rawValue }
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
 /// A Raft group (one consensus instance, one database). Today there is only `GroupID.first`.
+@frozen @usableFromInline
 package struct GroupID: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt32
     @inlinable package init(_ rawValue: UInt32) { self.rawValue = rawValue }
     package static let first = GroupID(0)
-    @usableFromInline package static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: GroupID, b: GroupID) -> Bool { a.rawValue == b.rawValue }
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
@@ -23,6 +27,7 @@ package struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
     @inlinable package static var zero: Term { Term(0) }
     @inlinable package var next: Term { Term(rawValue + 1) }
     @inlinable package static func < (a: Term, b: Term) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: Term, b: Term) -> Bool { a.rawValue == b.rawValue }
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
@@ -39,14 +44,17 @@ package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible
         return LogIndex(rawValue - 1)
     }
     @inlinable package static func < (a: LogIndex, b: LogIndex) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: LogIndex, b: LogIndex) -> Bool { a.rawValue == b.rawValue }
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
 /// One run of a node process, numbered by the clock at its start, or one above the last: `(NodeID, Incarnation)` never comes twice.
+@frozen @usableFromInline
 package struct Incarnation: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt64
     @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
-    @usableFromInline package static func < (a: Incarnation, b: Incarnation) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func < (a: Incarnation, b: Incarnation) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: Incarnation, b: Incarnation) -> Bool { a.rawValue == b.rawValue }
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
@@ -79,6 +87,7 @@ package struct Instant: Hashable, Comparable, Sendable {
     @usableFromInline package var nanoseconds: UInt64
     @inlinable package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
     @inlinable package static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
+    @inlinable package static func == (a: Instant, b: Instant) -> Bool { a.nanoseconds == b.nanoseconds }
     /// This instant later by `duration`.
     @inlinable package static func + (a: Instant, duration: Nanoseconds) -> Instant {
         Instant(nanoseconds: a.nanoseconds &+ duration.rawValue)
@@ -98,6 +107,7 @@ package struct Nanoseconds: Hashable, Comparable, Sendable {
     @inlinable package static func milliseconds(_ value: UInt64) -> Nanoseconds { Nanoseconds(value * 1_000_000) }
     @inlinable package static func microseconds(_ value: UInt64) -> Nanoseconds { Nanoseconds(value * 1_000) }
     @inlinable package static func < (a: Nanoseconds, b: Nanoseconds) -> Bool { a.rawValue < b.rawValue }
+    @inlinable package static func == (a: Nanoseconds, b: Nanoseconds) -> Bool { a.rawValue == b.rawValue }
 }
 
 /// Wall-clock time in microseconds since 1970. Only a leader stamps it into an entry.
@@ -107,6 +117,7 @@ package struct WallTime: Hashable, Comparable, Sendable {
     @inlinable package init(microseconds: Int64) { self.microseconds = microseconds }
     @inlinable package var milliseconds: Int64 { microseconds / 1000 }
     @inlinable package static func < (a: WallTime, b: WallTime) -> Bool { a.microseconds < b.microseconds }
+    @inlinable package static func == (a: WallTime, b: WallTime) -> Bool { a.microseconds == b.microseconds }
 }
 
 /// Both clocks at one moment, as a driver reads them.

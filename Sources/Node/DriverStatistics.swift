@@ -3,6 +3,8 @@ import Base
 /// What a driver counts for `INFO coracle`: the driver increments, the node reads, both on the loop's thread.
 /// All counters are of this run; bytes and times carry their unit in the name.
 package final class DriverStatistics {
+    /// How the kernel is asked: "epoll" or "io_uring".
+    package var network = "epoll"
     /// Turns of the loop.
     package var turns: UInt64 = 0
     /// Waits for events (one per turn).

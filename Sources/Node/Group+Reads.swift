@@ -66,6 +66,7 @@ extension Group {
 
     /// Serves reads until one is suspended.
     private func serve(_ batch: ReadQueue.Batch) {
+        let (node, machine): (Node, StateMachine) = (node, machine)
         noteContact(batch.since)
         node.readsServed?.append((batch.since, machine.appliedIndex))
         let bytes = batch.bytes.view
@@ -84,6 +85,7 @@ extension Group {
 
     /// Serves the read in `readArguments`.
     func serve(_ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch) {
+        let (node, machine): (Node, StateMachine) = (node, machine)
         guard case .command(let command) = node.table.resolve(node.readArguments) else {
             return check(false, "a read that was taken is a command")
         }
@@ -104,6 +106,7 @@ extension Group {
 
     /// The read in `readArguments` was carried out, whose reply stands in the output from `before` on.
     func finishRead(_ connection: ClientConnection, _ command: Command, database: Int, since: Instant, from before: Int) {
+        let (node, machine): (Node, StateMachine) = (node, machine)
         if let tracking = connection.tracking {
             node.noteKeysOfScript(tracking, connection, command, node.readArguments, from: 0)
         }

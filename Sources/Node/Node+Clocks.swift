@@ -39,7 +39,8 @@ extension Node {
         let members = group.raft.configuration
         let readings = peers.compactMap { members.voters.contains($0.id) ? $0.clock : nil }
             .filter { now.instant - $0.takenAt <= Nanoseconds(silenceMax.rawValue * 2) }
-        clock.compare(with: .init(others: readings, includesOwn: members.voters.contains(id), quorum: members.majority), at: now.instant)
+        clock.compare(
+            with: .init(others: readings, includesOwn: members.voters.contains(id), quorum: members.majority), at: now.instant)
         setTime(Now(instant: now.instant, wall: clock.own))
         let warning = clockWarning
         // A clock at the edge of the tolerance does not fill the log.

@@ -193,5 +193,5 @@ struct ReachedMessages {
 
 extension Command {
     /// Whether it is one of the commands that begin or end subscriptions. What they answer are messages, which no CLIENT REPLY turns off.
-    @inline(__always) var changesListening: Bool { flags.contains([.pubsub, .noScript]) }
+    @inline(__always) var changesListening: Bool { flags.contains(.pubsub) && flags.contains(.noScript) }
 }

@@ -30,7 +30,7 @@ package final class Node {
     let group: Group
 
     // Clients.
-    var clients: [UInt64: ClientConnection] = [:]
+    var clients = NumberMap<ClientConnection>()
     /// Connections that wait for their earlier commands, or for room, in the order in which they began to wait.
     var resumable: [ConnectionID] = []
     var waitingForRoom: [ConnectionID] = []
@@ -95,7 +95,7 @@ package final class Node {
     var peers: [PeerState] = []
     /// Nodes that were removed, and may have clients in the state still.
     var departed: [PeerState] = []
-    var links: [UInt64: PeerLink] = [:]
+    var links = NumberMap<PeerLink>()
 
     // Distributed snapshots (`Node+Snapshots`).
     @exclusivity(unchecked) var participant: SnapshotParticipant

@@ -13,6 +13,8 @@ package final class Arguments {
     struct Slot {
         @usableFromInline var offset: Int
         @usableFromInline var count: Int
+
+        @inlinable init(offset: Int, count: Int) { (self.offset, self.count) = (offset, count) }
     }
 
     /// Slots that are kept allocated however large one command was.
@@ -25,7 +27,7 @@ package final class Arguments {
         @usableFromInline var base: ByteView
         @usableFromInline var slots: UnsafeMutablePointer<Slot>
         @usableFromInline var count = 0
-        var capacity: Int
+        @usableFromInline var capacity: Int
     }
 
     @usableFromInline let state: UnsafeMutablePointer<State>
@@ -109,7 +111,7 @@ package final class Arguments {
 
     /// Adds the `count` bytes at `offset` of the base as the next argument. They must lie in the base when the argument
     /// is read, not yet now.
-    @inline(__always)
+    @inlinable
     package func append(offset: Int, count length: Int) {
         check(offset >= 0 && length >= 0, "an argument lies inside its base")
         if state.pointee.count == state.pointee.capacity { grow() }
@@ -142,8 +144,8 @@ package final class Arguments {
         other.state.pointee = State(base: theirs.base, slots: mine.slots, count: mine.count, capacity: mine.capacity)
     }
 
-    @inline(never)
-    private func grow() { reallocate(state.pointee.capacity * 2) }
+    @inline(never) @usableFromInline
+    func grow() { reallocate(state.pointee.capacity * 2) }
 
     /// Gives back what one very large command needed.
     @inline(never)

@@ -1,8 +1,9 @@
 import Base
 import Consensus
-import Node
 import Storage
 import Testing
+
+@testable import Node
 
 /// Nodes that come and go while the cluster works.
 @Suite struct MembershipTests {
@@ -132,6 +133,7 @@ import Testing
         try cluster.start(third)
         cluster.run(milliseconds: 9_000)
         #expect(third.node?.raft.isReturning == false)
+        #expect(third.node?.peers.last?.address == "10.0.0.4:7000")
         #expect(cluster.ask("GET a", third) == "$1\r\n1\r\n")
     }
 

@@ -226,7 +226,10 @@ final class MiniCluster {
             if let other = wires["\(index)/\(link.rawValue)"], !silent.contains(index), !silent.contains(other.machine),
                 let peer = machines[other.machine].node
             {
-                bytes.withView { peer.handle(.peerBytes(other.link, $0), now: clocks(machines[other.machine]), into: &machines[other.machine].effects) }
+                bytes.withView {
+                    peer.handle(
+                        .peerBytes(other.link, $0), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
+                }
             }
         }
         for (client, isEnabled) in effects.reading {
@@ -330,14 +333,17 @@ final class MiniCluster {
         let target = Int(peer.rawValue) - 1
         let isSevered = severed.contains { $0 == (min(index, target), max(index, target)) }
         guard let other = machines[target].node, !isSevered, !silent.contains(index), !silent.contains(target) else {
-            machines[index].node?.handle(.peerDialFailed(to: peer, reason: "refused"), now: clocks(machines[index]), into: &machines[index].effects)
+            machines[index].node?.handle(
+                .peerDialFailed(to: peer, reason: "refused"), now: clocks(machines[index]), into: &machines[index].effects)
             return
         }
         let (mine, theirs) = (PeerLinkID(nextLink), PeerLinkID(nextLink + 1))
         nextLink += 2
         wires["\(index)/\(mine.rawValue)"] = (target, theirs)
         wires["\(target)/\(theirs.rawValue)"] = (index, mine)
-        other.handle(.peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), now: clocks(machines[target]), into: &machines[target].effects)
+        other.handle(
+            .peerAccepted(theirs, address: "10.0.0.\(index + 1):1"), now: clocks(machines[target]),
+            into: &machines[target].effects)
         machines[index].node?.handle(.peerDialled(mine, to: peer), now: clocks(machines[index]), into: &machines[index].effects)
     }
 
@@ -347,7 +353,8 @@ final class MiniCluster {
         if let other = wires.removeValue(forKey: "\(index)/\(link.rawValue)") {
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
             if silent.contains(index) || silent.contains(other.machine) { return }
-            machines[other.machine].node?.handle(.peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
+            machines[other.machine].node?.handle(
+                .peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
         }
     }
 
@@ -374,7 +381,8 @@ final class MiniCluster {
         for (key, other) in wires.sorted(by: { $0.key < $1.key }) where key.hasPrefix("\(index)/") {
             wires[key] = nil
             wires["\(other.machine)/\(other.link.rawValue)"] = nil
-            machines[other.machine].node?.handle(.peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
+            machines[other.machine].node?.handle(
+                .peerClosed(other.link), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
         }
     }
 

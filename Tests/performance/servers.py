@@ -3,10 +3,11 @@ import os, socket, subprocess, sys, time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BIN = os.environ.get("BIN", os.path.join(HERE, "..", "..", ".build", "release"))
+COMPARE_AND_SET = "local v=redis.call('GET',KEYS[1]) if not v or v==ARGV[1] then redis.call('SET',KEYS[1],ARGV[2]) return 1 end return 0"
 
 
-def kvctl(*words, data=None, check=True):
-    done = subprocess.run([os.path.join(BIN, "kvctl")] + (["--data", data] if data else []) + [str(word) for word in words],
+def kvctl(*words, data=None, check=True, programs=BIN):
+    done = subprocess.run([os.path.join(programs, "kvctl")] + (["--data", data] if data else []) + [str(word) for word in words],
                           capture_output=True, text=True)
     if check and done.returncode != 0:
         sys.exit(f"kvctl {' '.join(map(str, words))}: {done.stderr or done.stdout}")
@@ -49,9 +50,10 @@ class Connection:
 class Cluster:
     name = "Coracle, 3 nodes"
 
-    def __init__(self, work, client_port, peer_port):
-        self.data, self.ports = os.path.join(work, "cluster"), range(client_port, client_port + 3)
-        kvctl("cluster", "up", "--detach", "--client-port", client_port, "--peer-port", peer_port, data=self.data)
+    def __init__(self, work, client_port, peer_port, nodes=3, programs=BIN, options=()):
+        self.data, self.ports = os.path.join(work, "cluster"), range(client_port, client_port + nodes)
+        kvctl("cluster", "up", "--detach", "--client-port", client_port, "--peer-port", peer_port, "--nodes", nodes, "--", *options,
+              data=self.data, programs=programs)
         self.port = self.leader()
 
     def leader(self):

@@ -48,6 +48,7 @@ package struct CommandDefinition: Sendable {
     ///     depend on the arguments.
     ///   - scope: derived from the flags when there is a body; `.local` without one.
     ///   - version: the cluster's from which on it is there.
+    @inline(never)
     package init(
         _ name: String, _ syntax: String = "", arity: Int, _ flags: CommandFlags, _ categories: CommandCategories = [],
         keys: [KeySpecification] = [], variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)? = nil, group: CommandGroup,

@@ -1,7 +1,14 @@
 /// What COMMAND INFO says about a command, by Redis's names. `movableKeys` is derived from the key specifications.
+@frozen @usableFromInline
 package struct CommandFlags: OptionSet, Sendable {
-    package let rawValue: UInt32
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
+    @usableFromInline package typealias Element = Self
+    @usableFromInline package let rawValue: UInt32
+    @inlinable package init(rawValue: UInt32) { self.rawValue = rawValue }
+    /// Not inlined: the tables have hundreds of literals, and the optimizer would unroll a loop for each.
+    @inline(never) @usableFromInline
+    package init(arrayLiteral elements: CommandFlags...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
+    /// Written out: another module would call the generic one, unspecialized.
+    @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
     /// May change data.
     package static let write = CommandFlags(rawValue: 1 << 0)
@@ -55,9 +62,16 @@ package struct CommandFlags: OptionSet, Sendable {
 }
 
 /// The categories of access control, by Redis's names.
+@frozen @usableFromInline
 package struct CommandCategories: OptionSet, Sendable {
-    package let rawValue: UInt32
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
+    @usableFromInline package typealias Element = Self
+    @usableFromInline package let rawValue: UInt32
+    @inlinable package init(rawValue: UInt32) { self.rawValue = rawValue }
+    /// Not inlined: the tables have hundreds of literals, and the optimizer would unroll a loop for each.
+    @inline(never) @usableFromInline
+    package init(arrayLiteral elements: CommandCategories...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
+    /// Written out: another module would call the generic one, unspecialized.
+    @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
     package static let keyspace = CommandCategories(rawValue: 1 << 0)
     package static let read = CommandCategories(rawValue: 1 << 1)

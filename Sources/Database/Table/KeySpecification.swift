@@ -5,6 +5,8 @@ import RESP
 package struct KeyFlags: OptionSet, Sendable {
     package let rawValue: UInt16
     package init(rawValue: UInt16) { self.rawValue = rawValue }
+    /// Not inlined, as that of `CommandFlags`.
+    @inline(never) package init(arrayLiteral elements: KeyFlags...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
 
     /// Reads and changes the value.
     package static let readWrite = KeyFlags(rawValue: 1 << 0)
@@ -68,17 +70,20 @@ package struct KeySpecification: Sendable {
     }
 
     /// One key at an index.
+    @inline(never)
     package static func key(_ index: Int, _ flags: KeyFlags) -> KeySpecification {
         KeySpecification(flags, begin: .index(index), find: .range(last: 0, step: 1, limit: 0))
     }
 
     /// Keys from an index to `last`, which counts from the end of the arguments when it is negative (-1 is the last one).
+    @inline(never)
     package static func keys(from index: Int, to last: Int = -1, step: Int = 1, _ flags: KeyFlags) -> KeySpecification {
         let relative = last < 0 ? last : last - index
         return KeySpecification(flags, begin: .index(index), find: .range(last: relative, step: step, limit: 0))
     }
 
     /// A count at an index, and so many keys behind it.
+    @inline(never)
     package static func counted(_ index: Int, _ flags: KeyFlags) -> KeySpecification {
         KeySpecification(flags, begin: .index(index), find: .count(at: 0, first: 1, step: 1))
     }

@@ -40,7 +40,7 @@ extension Execution {
         }
         if inner.isNodesOwn { return reply.error(Execution.notTheSame) }
         if inner.body == nil || inner === command || inner.categories.contains(.transaction)
-            || inner.flags.isSuperset(of: [.pubsub, .noScript])
+            || inner.flags.contains(.pubsub) && inner.flags.contains(.noScript)
         {
             return reply.error(
                 text: "ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for '\(inner.fullName)'; "

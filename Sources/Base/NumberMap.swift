@@ -1,0 +1,82 @@
+/// Values by numbers that this process gives out (connections, links), in the shape of `Dictionary`.
+///
+/// Nobody else chooses the keys, so one multiplication stands for SipHash: a lookup takes a tenth of the instructions. The order of `values` follows from
+/// the insertions and removals alone.
+@frozen @usableFromInline
+package struct NumberMap<Value> {
+    /// All values, without gaps.
+    @usableFromInline package var values: [Value] = []
+    @usableFromInline var keys: [UInt64] = []
+    /// Places in `values`, or -1. Open addressing with linear probing, at most half full.
+    @usableFromInline var slots = [Int32](repeating: -1, count: 16)
+
+    /// An empty map.
+    @inlinable package init() {}
+
+    /// Number of values.
+    @inlinable package var count: Int { keys.count }
+    /// Whether there are none.
+    @inlinable package var isEmpty: Bool { keys.isEmpty }
+
+    /// The value of a key; setting nil removes it.
+    @inlinable
+    package subscript(key: UInt64) -> Value? {
+        get {
+            let place = slots[slot(of: key)]
+            return place < 0 ? nil : values[Int(place)]
+        }
+        set {
+            if let newValue { update(newValue, forKey: key) } else { removeValue(forKey: key) }
+        }
+    }
+
+    /// Removes a key, and returns what it had.
+    @inlinable @inline(never) @discardableResult
+    package mutating func removeValue(forKey key: UInt64) -> Value? {
+        var hole = slot(of: key)
+        let place = Int(slots[hole])
+        if place < 0 { return nil }
+        // Keys behind the hole move up unless that would put them in front of their home.
+        let mask = slots.count - 1
+        var next = (hole + 1) & mask
+        while slots[next] >= 0 {
+            if (next - home(of: keys[Int(slots[next])])) & mask >= (next - hole) & mask {
+                (slots[hole], hole) = (slots[next], next)
+            }
+            next = (next + 1) & mask
+        }
+        slots[hole] = -1
+        let last = keys.count - 1
+        if place != last { slots[slot(of: keys[last])] = Int32(place) }
+        keys.swapAt(place, last)
+        values.swapAt(place, last)
+        keys.removeLast()
+        return values.removeLast()
+    }
+
+    @inlinable @inline(never)
+    mutating func update(_ value: Value, forKey key: UInt64) {
+        let found = slot(of: key)
+        if slots[found] >= 0 {
+            values[Int(slots[found])] = value
+            return
+        }
+        slots[found] = Int32(keys.count)
+        keys.append(key)
+        values.append(value)
+        if keys.count * 2 <= slots.count { return }
+        slots = [Int32](repeating: -1, count: slots.count * 2)
+        for place in keys.indices { slots[slot(of: keys[place])] = Int32(place) }
+    }
+
+    @inlinable
+    func home(of key: UInt64) -> Int { Int(truncatingIfNeeded: (key &* 0x9E37_79B9_7F4A_7C15) >> 32) & (slots.count &- 1) }
+
+    /// Where a key stands, or would.
+    @inlinable
+    func slot(of key: UInt64) -> Int {
+        var slot = home(of: key)
+        while slots[slot] >= 0 && keys[Int(slots[slot])] != key { slot = (slot &+ 1) & (slots.count &- 1) }
+        return slot
+    }
+}

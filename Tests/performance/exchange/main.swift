@@ -1,0 +1,51 @@
+// kvexchange ROLE PIPELINE COUNT WORD…: 50 clients send a command COUNT times to the leader of three nodes, for Tests/performance/instructions, which
+// counts the work of the `leader` or of a `follower`. The word KEY becomes one of 1,000 keys that exist, VALUE 64 bytes, and SCRIPT:source a loaded script's name.
+import Base
+import Consensus
+import Node
+
+let arguments = CommandLine.arguments
+guard arguments.count > 4, let pipeline = Int(arguments[2]), let count = Int(arguments[3]) else {
+    fatalError("usage: kvexchange leader|follower PIPELINE COUNT WORD...")
+}
+let exchange = try Exchange()
+guard let leader = exchange.members.first(where: { $0.node.raft.canServe }) else { fatalError("no leader was elected") }
+let clients = (1...50).map { ConnectionID($0) }
+for client in clients { exchange.deliver(.clientOpened(client, address: "127.0.0.1:2", local: "127.0.0.1:7001"), to: leader) }
+var sent = 0
+
+@MainActor func send(_ words: [String], times: Int, by client: ConnectionID) {
+    let bytes = ByteBuffer()
+    for _ in 0..<times {
+        sent += 1
+        bytes.append(text: "*\(words.count)\r\n")
+        for word in words {
+            let text =
+                word == "KEY" ? "key:00000000\(1000 + sent % 1000)" : word == "VALUE" ? String(repeating: "x", count: 64) : word
+            bytes.append(text: "$\(text.utf8.count)\r\n\(text)\r\n")
+        }
+    }
+    exchange.deliver(.clientBytes(client, bytes.view), to: leader)
+}
+
+@MainActor func ask(_ words: [String], times: Int = 1) -> String {
+    send(words, times: times, by: clients[0])
+    for _ in 0..<100 { exchange.turn(microseconds: 100) }
+    defer { exchange.replies.removeAll() }
+    return exchange.replies.view.text
+}
+
+check(ask(["SET", "KEY", "VALUE"], times: 1000) == String(repeating: "+OK\r\n", count: 1000), "the keys are set")
+let command = arguments[4...].map {
+    $0.hasPrefix("SCRIPT:") ? String(ask(["SCRIPT", "LOAD", String($0.dropFirst(7))]).dropLast().suffix(40)) : $0
+}
+let reply = ask(command)
+check(!reply.isEmpty && !reply.hasPrefix("-"), "the command is answered without an error: \(reply)")
+let expected = String(repeating: reply, count: clients.count * pipeline)
+exchange.counted = arguments[1] == "leader" ? leader : exchange.members.first { $0 !== leader }
+for _ in 0..<count / (clients.count * pipeline) {
+    for client in clients { send(command, times: pipeline, by: client) }
+    for _ in 0..<100 where exchange.replies.count < expected.utf8.count { exchange.turn(microseconds: 100) }
+    check(exchange.replies.view.text == expected, "every command gets the same reply")
+    exchange.replies.removeAll()
+}
