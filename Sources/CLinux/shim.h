@@ -31,6 +31,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "ring.h"
+
 // Declared by glibc only under _GNU_SOURCE, or there with a transparent union that Swift can't pass.
 extern int accept4(int socket, struct sockaddr *address, socklen_t *length, int flags);
 extern int fallocate(int file, int mode, off_t offset, off_t length);

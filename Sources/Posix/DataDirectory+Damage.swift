@@ -29,7 +29,9 @@ extension DataDirectory {
         do throws(DiskFailure) {
             try steps.syncDirectory(FileName(moving), operation: "make")
             for name in names {
-                if renameat(descriptor, name.text, descriptor, "\(moving)/\(name.text)") != 0 { throw steps.failure(name, "move") }
+                if renameat(descriptor, name.text, descriptor, "\(moving)/\(name.text)") != 0 {
+                    throw steps.failure(name, "move")
+                }
             }
             try Directories.sync("\(path)/\(moving)")
             try steps.syncDirectory(FileName(moving), operation: "move")

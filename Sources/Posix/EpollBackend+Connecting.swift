@@ -4,7 +4,7 @@ import Glibc
 
 /// Listening, accepting and dialling.
 extension EpollBackend {
-    private var streamBits: UInt32 { coracle_epollin() | coracle_epollout() | coracle_epollrdhup() | coracle_epollet() }
+    var streamBits: UInt32 { coracle_epollin() | coracle_epollout() | coracle_epollrdhup() | coracle_epollet() }
 
     package func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError) {
         let descriptor = try socket.listen(backlog: options.backlog)
@@ -88,20 +88,12 @@ extension EpollBackend {
 
     /// Lets a listener rest: the kernel is short of something, and asking again at once would only spin.
     private func rest(_ index: Int) {
-        setListening(index, false)
+        setEvents(index, 0)
         setDeadline(index, SystemClock.instant() + options.acceptRest)
     }
 
-    private func setListening(_ index: Int, _ isEnabled: Bool) {
-        var event = epoll_event()
-        event.events = isEnabled ? coracle_epollin() : 0
-        event.data.u64 = id(index).packed
-        let result = epoll_ctl(epoll, EPOLL_CTL_MOD, slots[index].descriptor, &event)
-        check(result == 0, "a registered listener can be changed")
-    }
-
     /// Wakes a listener whose rest is over.
-    func endRest(_ index: Int) { setListening(index, true) }
+    func endRest(_ index: Int) { setEvents(index, coracle_epollin()) }
 
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
         let descriptor = StreamSocket.make(family: address.family)

@@ -7,6 +7,7 @@ extension EpollBackend {
     /// Reads what the kernel has, up to the connection's share of a turn.
     func read<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .open && slots[index].isReading, "only an open connection that wants bytes is read")
+        if slots[index].receiver != .epoll { return }
         let socket = id(index)
         slots[index].turn = turn
         var total = 0
@@ -19,7 +20,8 @@ extension EpollBackend {
                 sink.received(socket, ByteView(start: readBuffer, count: count))
                 if count < options.readBytes {
                     // The end is taken up in the next turn, when the replies to these bytes have left.
-                    if self.index(of: socket) != nil && slots[index].isEnding { resume(index) }
+                    if self.index(of: socket) == nil { return }
+                    if slots[index].isEnding { resume(index) } else if total < Ring.bufferBytes { enterRing(index) }
                     return
                 }
                 if self.index(of: socket) == nil || slots[index].role != .open { return }
@@ -97,6 +99,8 @@ extension EpollBackend {
         if enabled {
             // Edges may have been passed over meanwhile.
             resume(index)
+        } else {
+            leaveRing(index)
         }
     }
 
@@ -111,6 +115,7 @@ extension EpollBackend {
             return
         }
         slots[index].role = .closing
+        leaveRing(index)
         setDeadline(index, deadline)
         discard(index)
     }

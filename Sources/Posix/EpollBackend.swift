@@ -9,9 +9,13 @@ import Node
 ///
 /// An edge comes only once. So what is known to be unfinished, because a connection used up its share of the turn, or hung
 /// up behind bytes that were delivered, is kept in `unfinished` and taken up in the next turn without waiting.
+///
+/// Where io_uring can be had, it takes over the receives and sends of busy connections (`EpollBackend+Ring`).
 package final class EpollBackend: NetworkBackend {
     /// Sizes and times of a back end.
     package struct Options: Sendable {
+        /// Whether io_uring is used.
+        package var mode: NetworkMode
         /// Bytes read at once; one buffer serves all connections.
         package var readBytes = 64 << 10
         /// Bytes read from one connection in one turn, about.
@@ -24,7 +28,7 @@ package final class EpollBackend: NetworkBackend {
         package var backlog: Int32 = 511
         /// How long a listener rests when the kernel can't give a connection (no memory, no descriptors at all).
         package var acceptRest = Nanoseconds.milliseconds(100)
-        package init() {}
+        package init(mode: NetworkMode = .auto) { self.mode = mode }
     }
 
     /// What a slot of the table holds.
@@ -45,6 +49,11 @@ package final class EpollBackend: NetworkBackend {
         var isEnding = false
         /// The turn in which it was last read.
         var turn: UInt64 = 0
+        /// What the ring received in it.
+        var turnBytes = 0
+        var receiver = Receiver.epoll
+        /// It stands in `queuedSends`.
+        var isSending = false
         /// A send was cut short: the owner is told when there is room.
         var isBlocked = false
         /// When dialling, closing or a listener's rest ends.
@@ -68,6 +77,13 @@ package final class EpollBackend: NetworkBackend {
     let events: UnsafeMutablePointer<epoll_event>
     /// Whether the kernel knows timeouts in nanoseconds.
     private var hasNanosecondWait = true
+    let ring: Ring?
+    /// Whether the ring will tell when epoll has events.
+    var isEpollWatched = false
+    /// Completions of receives that are not reported yet.
+    var receipts: [Ring.Completion] = []
+    var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
+    var sendsUnderWay = 0
 
     /// An empty back end.
     ///
@@ -76,6 +92,12 @@ package final class EpollBackend: NetworkBackend {
         check(options.readBytes >= 4096 && options.eventsMax > 0 && options.acceptsMax > 0, "a back end has room to work")
         self.options = options
         self.statistics = statistics
+        switch options.mode {
+        case .auto: ring = try? Ring()
+        case .ring: ring = try Ring()
+        case .epoll: ring = nil
+        }
+        statistics.network = (ring == nil ? NetworkMode.epoll : .ring).rawValue
         epoll = epoll_create1(coracle_epoll_cloexec())
         if epoll < 0 { throw .system(operation: "make an epoll instance", code: coracle_errno()) }
         reserve = open("/dev/null", O_RDONLY | O_CLOEXEC)
@@ -95,10 +117,18 @@ package final class EpollBackend: NetworkBackend {
         let carried = unfinished
         unfinished.removeAll(keepingCapacity: true)
         for socket in carried { if let index = index(of: socket) { slots[index].isQueued = false } }
-        let count = try waitForEvents(until: carried.isEmpty ? min(deadline, nextDeadline) : now, now: now)
+        let until = carried.isEmpty ? min(deadline, nextDeadline) : now
+        var count = 0
+        if let ring {
+            if wait(on: ring, until == .never ? nil : until - now) { count = try waitForEvents(until: now, now: now) }
+        } else {
+            count = try waitForEvents(until: until, now: now)
+        }
         statistics.waits += 1
         turn += 1
         sink.woke()
+        let hasReceived = !receipts.isEmpty
+        if let ring { report(ring, to: sink) }
         for position in 0..<count {
             let event = events[position]
             handle(SocketID(packed: event.data.u64), bits: event.events, sink: sink)
@@ -109,7 +139,7 @@ package final class EpollBackend: NetworkBackend {
             if slots[index].isReading && slots[index].turn != turn { read(index, sink: sink) }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
-        return count > 0 || !carried.isEmpty
+        return count > 0 || hasReceived || !carried.isEmpty
     }
 
     /// Waits in the kernel; the number of events in `events`. An interrupted wait has none.
@@ -194,9 +224,19 @@ package final class EpollBackend: NetworkBackend {
         return id(index)
     }
 
+    /// Changes what epoll reports of a slot.
+    func setEvents(_ index: Int, _ bits: UInt32) {
+        var event = epoll_event()
+        event.events = bits
+        event.data.u64 = id(index).packed
+        let result = epoll_ctl(epoll, EPOLL_CTL_MOD, slots[index].descriptor, &event)
+        check(result == 0, "a registered socket can be changed")
+    }
+
     /// Closes the slot's descriptor (that takes it out of epoll, too) and frees the slot.
     func release(_ index: Int) {
         check(slots[index].role != .free, "a slot is released once")
+        leaveRing(index)
         if slots[index].role != .notifier { Glibc.close(slots[index].descriptor) }
         slots[index].role = .free
         slots[index].descriptor = -1

@@ -78,11 +78,16 @@ package protocol NetworkBackend: AnyObject {
     func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID
     /// Sends what is in `buffer` and consumes what the kernel took.
     func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome
+    /// Offers a buffer that is about to be given to `send`, so that many leave with one system call. Nothing else is called, and the buffer stays as it is,
+    /// until `sendQueued`.
+    func queueSend(_ socket: SocketID, from buffer: ByteBuffer)
+    /// Sends of the offered buffers what it can, and consumes that. `send` follows for each, and tells what became of it.
+    func sendQueued()
     /// Whether the other end has closed the connection, or its sending side, even if that was not reported yet.
     func hasEnded(_ socket: SocketID) -> Bool
     /// Whether the other end's kernel has all that was sent but for the last `rest` bytes. One whose program has closed the connection takes nothing.
     func hasArrived(_ socket: SocketID, but rest: Int) -> Bool
-    /// Stops or resumes reading from a connection.
+    /// Stops or resumes reading from a connection. What was received before is still reported.
     func setReading(_ socket: SocketID, enabled: Bool)
     /// Closes at once; what the kernel has not sent yet may be lost. No `ended` follows.
     func close(_ socket: SocketID)

@@ -8,13 +8,14 @@ extension Server {
         // First, so that nothing that fails below takes the node's words with it.
         for line in effects.log { logger.log(line) }
         for link in effects.peerOutput { sendOutput(of: link) }
+        if effects.clientOutput.count > 1 { sendTogether() }
         for connection in effects.clientOutput { sendOutput(of: connection) }
         for connection in effects.awaitArrival {
             // This process may have stood still since the sockets were read: who has closed the connection meanwhile gets nothing.
-            if let socket = clients[connection], backend.hasEnded(socket) { arriving.insert(connection) }
+            if let socket = clients[connection.rawValue], backend.hasEnded(socket) { arriving.insert(connection) }
         }
         for (connection, place) in effects.awaitOutput {
-            guard clients[connection] != nil, let buffer = handler.output(of: connection) else { continue }
+            guard clients[connection.rawValue] != nil, let buffer = handler.output(of: connection) else { continue }
             awaited[connection] = place
             tellIfLeft(connection, buffer)
         }
@@ -34,8 +35,18 @@ extension Server {
 
     // MARK: Output
 
+    /// Not for those of which `sendOutput` has to see how far they got.
+    private func sendTogether() {
+        for connection in effects.clientOutput where awaited[connection] == nil && closing[connection] == nil {
+            if let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) {
+                backend.queueSend(socket, from: buffer)
+            }
+        }
+        backend.sendQueued()
+    }
+
     func sendOutput(of connection: ConnectionID) {
-        guard let socket = clients[connection], let buffer = handler.output(of: connection) else { return }
+        guard let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) else { return }
         let before = buffer.count
         switch backend.send(socket, from: buffer) {
         case .sent:
@@ -54,7 +65,8 @@ extension Server {
 
     /// Has the node told that a client's output has left, if it has as far as the node waits for that.
     private func tellIfLeft(_ connection: ConnectionID, _ buffer: ByteBuffer) {
-        guard let place = awaited[connection], buffer.isEmpty || buffer.passed >= place, let socket = clients[connection] else {
+        guard let place = awaited[connection], buffer.isEmpty || buffer.passed >= place, let socket = clients[connection.rawValue]
+        else {
             return
         }
         if !arriving.isEmpty && arriving.contains(connection) && !backend.hasArrived(socket, but: max(0, buffer.passed - place)) {
@@ -70,7 +82,7 @@ extension Server {
     func lookForArrivals() {
         let waiting = unproven
         unproven.removeAll()
-        for connection in waiting where clients[connection] != nil {
+        for connection in waiting where clients[connection.rawValue] != nil {
             if let buffer = handler.output(of: connection) { tellIfLeft(connection, buffer) }
             if closing[connection] != nil && awaited[connection] == nil { closeGracefully(connection) }
         }
@@ -87,7 +99,7 @@ extension Server {
     }
 
     private func setReading(_ connection: ConnectionID, _ isEnabled: Bool) {
-        guard let socket = clients[connection], closing[connection] == nil else { return }
+        guard let socket = clients[connection.rawValue], closing[connection] == nil else { return }
         backend.setReading(socket, enabled: isEnabled)
     }
 
@@ -102,7 +114,7 @@ extension Server {
     }
 
     private func closeClient(_ connection: ConnectionID, afterOutput: Bool) {
-        guard let socket = clients[connection] else { return }
+        guard let socket = clients[connection.rawValue] else { return }
         if !afterOutput {
             backend.close(socket)
             lost(connection, socket)
@@ -113,19 +125,19 @@ extension Server {
         backend.setReading(socket, enabled: false)
         // Sends what is left; closes when that is all.
         sendOutput(of: connection)
-        if clients[connection] != nil, handler.output(of: connection) == nil { closeGracefully(connection) }
+        if clients[connection.rawValue] != nil, handler.output(of: connection) == nil { closeGracefully(connection) }
     }
 
     /// All output has left: ends our side and lets the other end read it in peace.
     private func closeGracefully(_ connection: ConnectionID) {
-        guard let socket = clients[connection], !unproven.contains(connection) else { return }
+        guard let socket = clients[connection.rawValue], !unproven.contains(connection) else { return }
         backend.closeGracefully(socket, deadline: now.instant + options.drainTime)
         lost(connection, socket)
     }
 
     /// A client that did not take its last output in time.
     func dropClient(_ connection: ConnectionID) {
-        guard let socket = clients[connection] else { return }
+        guard let socket = clients[connection.rawValue] else { return }
         backend.close(socket)
         lost(connection, socket)
     }

@@ -48,7 +48,7 @@ extension Server {
             lastClient += 1
             let connection = ConnectionID(lastClient)
             setOwner(of: socket, .client(connection, isClosing: false))
-            clients[connection] = socket
+            clients[connection.rawValue] = socket
             deliver(.clientOpened(connection, address: address.text, local: local.text))
         } else if purpose == Purpose.web {
             webAccepted(socket)
@@ -129,7 +129,7 @@ extension Server {
     }
 
     func forget(_ connection: ConnectionID) {
-        clients[connection] = nil
+        clients[connection.rawValue] = nil
         closing[connection] = nil
         if !awaited.isEmpty { awaited[connection] = nil }
         if !arriving.isEmpty { arriving.remove(connection) }

@@ -32,7 +32,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var carried: [NodeEvent] = []
     /// Who owns the socket in each place of the back end.
     var owners: [SocketOwner] = []
-    var clients: [ConnectionID: SocketID] = [:]
+    var clients = NumberMap<SocketID>()
     var peers: [PeerLinkID: SocketID] = [:]
     var lastClient: UInt64 = 0
     var lastPeer: UInt64 = 0

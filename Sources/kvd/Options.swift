@@ -5,6 +5,7 @@ import Posix
 import Storage
 
 extension DiskMode: ArgumentValue {}
+extension NetworkMode: ArgumentValue {}
 
 /// `on` or `off`.
 enum Switch: String, CaseIterable, ArgumentValue {
@@ -86,6 +87,7 @@ struct Options: Sendable {
     var peerAddress: HostAndPort
     var webAddress: HostAndPort?
     var logLevel: LogLine.Level
+    var network: NetworkMode
     var diskMode: DiskMode
     var usesDirectIO: Bool
     var security: SecurityOptions
@@ -143,6 +145,9 @@ extension Options {
             "How many bytes a second a state file, or a part of a snapshot, grows while clients are served; more when the state "
             + "would take longer than a minute.",
         problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
+    private static let network = Option<NetworkMode>(
+        "network", default: .auto, placeholder: "mode",
+        help: "How sockets are served. auto takes io_uring where the kernel (6.1 or newer) allows it, else epoll.")
     private static let diskMode = Option<DiskMode>(
         "disk-mode", default: .auto, placeholder: "mode",
         help: "Who writes the log: the kernel while the event loop goes on (async; needs direct writes), the event loop "
@@ -166,7 +171,7 @@ extension Options {
         version: "kvd \(Version.coracle) (compatible with Redis \(Version.redis))",
         declares: [
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
-            stateFileLogBytes, stateRate, diskMode,
+            stateFileLogBytes, stateRate, network, diskMode,
             directIO, clientsMax,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
         ] + SecurityFlags.all,
@@ -208,7 +213,7 @@ extension Options {
         var options = Options(
             node: node, dataPath: values[data], clientAddress: values[listen].value, peerAddress: values[peerListen].value,
             webAddress: values[ifGiven: http]?.value,
-            logLevel: values[logLevel].level, diskMode: values[diskMode], usesDirectIO: values[directIO] == .on,
+            logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode], usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value)
         addresses[id] = nil
         options.server.peers = addresses

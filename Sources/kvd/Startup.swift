@@ -56,7 +56,7 @@ struct Startup {
         let statistics = node.driverStatistics
         let disk = try DiskQueue(directory: directory, mode: options.diskMode, probe: probe, statistics: statistics)
         let backend = SecureBackend(
-            try EpollBackend(statistics: statistics), options: options.security, credentials: credentials, logger: logger,
+            try EpollBackend(options: .init(mode: options.network), statistics: statistics), options: options.security, credentials: credentials, logger: logger,
             statistics: statistics)
         let server = try NodeServer(
             options: options.server, backend: backend, handler: node, disk: disk, signals: signals, logger: logger,
@@ -135,7 +135,8 @@ struct Startup {
         } catch {
             guard case .damaged = error, options.node.members.count >= 3 else { throw error }
             if directory.hasDamagedFiles {
-                logger.log(.error, "files were damaged here before, and are still in '\(place)': the node does not repair itself twice")
+                logger.log(
+                    .error, "files were damaged here before, and are still in '\(place)': the node does not repair itself twice")
                 throw error
             }
             logger.log(.error, "\(error); remove '\(place)' when this node votes again, and check its disk")

@@ -97,7 +97,7 @@ extension ClusterTests {
             try damage(2, of: cluster)
             #expect(try cluster.up().ending == .exited(0))
             #expect(files.fileExists(atPath: "\(cluster.data)/node-2/damaged/log-0000000000000001"))
-            try waitUntil("node 2 votes") { try cluster.run("transfer-leader", "--to", "2").ending == .exited(0) }
+            try eventually("node 2 votes") { try cluster.run("transfer-leader", "--to", "2").ending == .exited(0) }
             for number in 0..<20 { #expect(try cluster.expect("getset", "key:\(number)", "other").contains("value")) }
             try cluster.expect("cluster", "down")
             try damage(2, of: cluster)

@@ -7,8 +7,9 @@ import Testing
 
 /// Client connections through the whole loop, on real sockets.
 @Suite struct ClientTests {
-    @Test func everyConnectionGetsItsBytesBackInOrder() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func everyConnectionGetsItsBytesBackInOrder(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let clients = try (0..<200).map { _ in try TestClient(port: harness.clientPort) }
         var expected = [String](repeating: "", count: clients.count)
         for round in 0..<20 {
@@ -24,8 +25,9 @@ import Testing
         #expect(harness.statistics.turns == harness.statistics.waits)
     }
 
-    @Test func allReadableConnectionsAreReadInOneTurnWithOneReadEach() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func allReadableConnectionsAreReadInOneTurnWithOneReadEach(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let clients = try (0..<100).map { _ in try TestClient(port: harness.clientPort) }
         try harness.turn(until: "all are accepted") { harness.handler.clientOutputs.count == 100 }
         try harness.turns(2)
@@ -37,8 +39,9 @@ import Testing
         for client in clients { #expect(client.text == "x") }
     }
 
-    @Test func outputThatDoesNotFitWaitsAndOthersAreServed() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func outputThatDoesNotFitWaitsAndOthersAreServed(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let slow = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         let other = try TestClient(port: harness.clientPort)
         try harness.turn(until: "both are accepted") { harness.handler.clientOutputs.count == 2 }
@@ -58,10 +61,11 @@ import Testing
         #expect(slow.received == large)
     }
 
-    @Test func aClientThatNeverReadsIsDroppedAfterTheLingerTime() throws {
+    @Test(arguments: NetworkMode.available)
+    func aClientThatNeverReadsIsDroppedAfterTheLingerTime(network: NetworkMode) throws {
         var options = ServerOptions()
         options.lingerTime = .milliseconds(30)
-        let harness = try Harness(options: options)
+        let harness = try Harness(network, options: options)
         let client = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
         harness.wish { harness.handler.send(1, [UInt8](repeating: 7, count: 16 << 20), &$0) }
@@ -74,8 +78,9 @@ import Testing
     }
 
     /// The node lets some commands wait until their client has read.
-    @Test func theNodeIsToldOnceWhenTheOutputThatItAskedAboutHasLeft() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func theNodeIsToldOnceWhenTheOutputThatItAskedAboutHasLeft(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
         func told() -> Int { harness.handler.events.filter { $0 == "output left 1" }.count }
@@ -106,10 +111,11 @@ import Testing
     }
 
     /// The time that a closed connection has for its last output begins again whenever its client reads.
-    @Test func aSlowReaderGetsAllOfItsLastOutput() throws {
+    @Test(arguments: NetworkMode.available)
+    func aSlowReaderGetsAllOfItsLastOutput(network: NetworkMode) throws {
         var options = ServerOptions()
         options.lingerTime = .milliseconds(200)
-        let harness = try Harness(options: options)
+        let harness = try Harness(network, options: options)
         let client = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
         harness.wish { effects in
@@ -124,8 +130,9 @@ import Testing
         }
     }
 
-    @Test func repliesLeaveBeforeAnOrderlyCloseAlthoughTheClientStillSends() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func repliesLeaveBeforeAnOrderlyCloseAlthoughTheClientStillSends(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort)
         client.send("QUIT")
         try harness.turn(until: "it is read") { harness.handler.bytesFromClient[1] == 4 }
@@ -145,8 +152,9 @@ import Testing
         try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
     }
 
-    @Test func aHalfClosedClientGetsTheRepliesOfWhatItSent() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func aHalfClosedClientGetsTheRepliesOfWhatItSent(network: NetworkMode) throws {
+        let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort)
         client.send("last words")
         client.endSending()
@@ -159,8 +167,9 @@ import Testing
     }
 
     /// Both have ended their sending side. Only the one that still reads has the output.
-    @Test(arguments: [true, false]) func outputArrivesOrIsLost(_ stillReads: Bool) throws {
-        let harness = try Harness()
+    @Test(arguments: [true, false], NetworkMode.available)
+    func outputArrivesOrIsLost(_ stillReads: Bool, network: NetworkMode) throws {
+        let harness = try Harness(network)
         harness.handler.closesHalfClosed = false
         var client: TestClient? = try TestClient(port: harness.clientPort)
         client?.endSending()
@@ -180,8 +189,9 @@ import Testing
     }
 
     /// The client closes the connection after the sockets were read and before it is answered, which is long where the process stands still.
-    @Test func outputForWhoLeftUnnoticedIsLost() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func outputForWhoLeftUnnoticedIsLost(network: NetworkMode) throws {
+        let harness = try Harness(network)
         var client: TestClient? = try TestClient(port: harness.clientPort)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 && client != nil }
         harness.wish { effects in
@@ -194,8 +204,9 @@ import Testing
         #expect(harness.handler.events.contains("output lost 1") && !harness.handler.events.contains("output left 1"))
     }
 
-    @Test func aResetConnectionIsClosedOnce() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func aResetConnectionIsClosedOnce(network: NetworkMode) throws {
+        let harness = try Harness(network)
         do {
             let client = try TestClient(port: harness.clientPort)
             client.send("x")
@@ -207,8 +218,9 @@ import Testing
         #expect(harness.handler.closes(of: 1) == 1)
     }
 
-    @Test func aPausedClientIsReadToItsEndWhenItResumes() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func aPausedClientIsReadToItsEndWhenItResumes(network: NetworkMode) throws {
+        let harness = try Harness(network)
         harness.handler.echoes = false
         let client = try TestClient(port: harness.clientPort)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
@@ -225,8 +237,9 @@ import Testing
         #expect(harness.handler.bytesFromClient[1] == 3)
     }
 
-    @Test func aPausedClientThatIsResetIsClosed() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func aPausedClientThatIsResetIsClosed(network: NetworkMode) throws {
+        let harness = try Harness(network)
         do {
             let client = try TestClient(port: harness.clientPort)
             try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
@@ -237,11 +250,12 @@ import Testing
         try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
     }
 
-    @Test func aConnectionHasItsShareOfATurnAndNoMore() throws {
+    @Test(arguments: NetworkMode.available)
+    func aConnectionHasItsShareOfATurnAndNoMore(network: NetworkMode) throws {
         var backend = EpollBackend.Options()
         backend.readBytes = 8192
         backend.turnBytesMax = 32_768
-        let harness = try Harness(backend: backend)
+        let harness = try Harness(network, backend: backend)
         harness.handler.echoes = false
         let flood = try TestClient(port: harness.clientPort)
         let other = try TestClient(port: harness.clientPort)
@@ -258,10 +272,11 @@ import Testing
         #expect(harness.handler.bytesFromClient[2] ?? 0 > 0)
     }
 
-    @Test func aClientAboveTheLimitIsToldSoAndAPlaceThatIsFreeIsGiven() throws {
+    @Test(arguments: NetworkMode.available)
+    func aClientAboveTheLimitIsToldSoAndAPlaceThatIsFreeIsGiven(network: NetworkMode) throws {
         var options = ServerOptions()
         options.clientsMax = 3
-        let harness = try Harness(options: options)
+        let harness = try Harness(network, options: options)
         var clients = try (0..<3).map { _ in try TestClient(port: harness.clientPort) }
         try harness.turn(until: "three are in") { harness.handler.clientOutputs.count == 3 }
         let refused = try TestClient(port: harness.clientPort)
@@ -341,8 +356,9 @@ import Testing
         }
     }
 
-    @Test func manyConnectionsComeAndGo() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func manyConnectionsComeAndGo(network: NetworkMode) throws {
+        let harness = try Harness(network)
         for _ in 0..<20 {
             // A round begins when the server has seen the last one leave, however late that is.
             try harness.turn(until: "all have left") { harness.handler.clientOutputs.isEmpty }
@@ -357,8 +373,9 @@ import Testing
         #expect(harness.handler.events.filter { $0.hasPrefix("closed") }.count == 1000)
     }
 
-    @Test func aHandlerThatAlwaysWantsATurnIsSlowedDown() throws {
-        let harness = try Harness()
+    @Test(arguments: NetworkMode.available)
+    func aHandlerThatAlwaysWantsATurnIsSlowedDown(network: NetworkMode) throws {
+        let harness = try Harness(network)
         harness.handler.wantsTurns = true
         try harness.turns(harness.server.options.emptyTurnsMax + 1)
         let before = SystemClock.instant()

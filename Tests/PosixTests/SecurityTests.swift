@@ -31,6 +31,8 @@ import Testing
         func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
         func dial(_ address: SocketAddress, deadline: Instant) -> SocketID { SocketID(packed: 0) }
+        func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {}
+        func sendQueued() {}
         func hasEnded(_ socket: SocketID) -> Bool { false }
         func setReading(_ socket: SocketID, enabled: Bool) {}
         func close(_ socket: SocketID) {}

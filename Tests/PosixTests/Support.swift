@@ -122,7 +122,8 @@ final class Harness {
     let peerPort: UInt16
 
     init(
-        options: ServerOptions = ServerOptions(), backend: EpollBackend.Options = EpollBackend.Options(),
+        _ networkMode: NetworkMode = .auto, options: ServerOptions = ServerOptions(),
+        backend: EpollBackend.Options = EpollBackend.Options(),
         mode: DiskMode = .inline, signals: SignalInbox? = nil,
         security: SecurityOptions = SecurityOptions(cluster: ClusterID(high: 1, low: 2), node: NodeID(1))
     ) throws {
@@ -131,6 +132,8 @@ final class Harness {
         disk = try DiskQueue(
             directory: data, mode: mode, probe: DiskProbe.Result(typical: .microseconds(100), isDirect: true),
             statistics: statistics)
+        var backend = backend
+        backend.mode = networkMode
         let network = SecureBackend(
             try EpollBackend(options: backend, statistics: statistics), options: security, credentials: try Credentials(security),
             logger: Logger(level: .error, node: "test"), statistics: statistics)

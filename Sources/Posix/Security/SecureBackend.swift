@@ -142,6 +142,12 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return .sent
     }
 
+    package func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {
+        if stream(of: socket) == nil { lower.queueSend(socket, from: buffer) }
+    }
+
+    package func sendQueued() { lower.sendQueued() }
+
     package func hasEnded(_ socket: SocketID) -> Bool {
         stream(of: socket)?.session.hasInputEnded == true || lower.hasEnded(socket)
     }
