@@ -11,5 +11,5 @@
 // do the rest: one carries out ordered disk steps that block, one makes and reads files, one resolves names. They exchange
 // bounded mailboxes and an eventfd.
 //
-// Start with `Server` (what a turn is), then `NetworkBackend` and `EpollBackend` (sockets), then `DiskQueue` (the order of
+// Start with `Server` (what a turn is), then `NetworkBackend` and `SocketBackend` (sockets), then `DiskQueue` (the order of
 // disk work) and `DataDirectory` (what lies where). Security/ has TLS and the proof of membership, from `SecureBackend` on.

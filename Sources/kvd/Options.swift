@@ -213,7 +213,8 @@ extension Options {
         var options = Options(
             node: node, dataPath: values[data], clientAddress: values[listen].value, peerAddress: values[peerListen].value,
             webAddress: values[ifGiven: http]?.value,
-            logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode], usesDirectIO: values[directIO] == .on,
+            logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode],
+            usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value)
         addresses[id] = nil
         options.server.peers = addresses

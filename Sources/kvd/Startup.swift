@@ -56,7 +56,8 @@ struct Startup {
         let statistics = node.driverStatistics
         let disk = try DiskQueue(directory: directory, mode: options.diskMode, probe: probe, statistics: statistics)
         let backend = SecureBackend(
-            try EpollBackend(options: .init(mode: options.network), statistics: statistics), options: options.security, credentials: credentials, logger: logger,
+            try SocketBackend(options: .init(mode: options.network), statistics: statistics), options: options.security,
+            credentials: credentials, logger: logger,
             statistics: statistics)
         let server = try NodeServer(
             options: options.server, backend: backend, handler: node, disk: disk, signals: signals, logger: logger,

@@ -252,7 +252,7 @@ import Testing
 
     @Test(arguments: NetworkMode.available)
     func aConnectionHasItsShareOfATurnAndNoMore(network: NetworkMode) throws {
-        var backend = EpollBackend.Options()
+        var backend = SocketBackend.Options()
         backend.readBytes = 8192
         backend.turnBytesMax = 32_768
         let harness = try Harness(network, backend: backend)
@@ -327,7 +327,7 @@ import Testing
 
     @Test func withoutDescriptorsOrReserveTheListenerRestsAndComesBack() async {
         await #expect(processExitsWith: .success) {
-            var backend = EpollBackend.Options()
+            var backend = SocketBackend.Options()
             backend.acceptRest = .milliseconds(3_600_000)
             let harness = try Harness(backend: backend)
             close(harness.server.backend.lower.reserve)

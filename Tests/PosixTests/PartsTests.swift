@@ -30,7 +30,7 @@ import Testing
     @Test func aPortInUseIsSaid() throws {
         let any = try SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)
         let statistics = DriverStatistics()
-        let backend = try EpollBackend(statistics: statistics)
+        let backend = try SocketBackend(statistics: statistics)
         let first = try BoundSocket(any)
         let address = first.address
         try backend.listen(on: first, purpose: SocketPurpose(1))

@@ -114,7 +114,7 @@ final class EchoHandler: TurnHandler {
 /// A server on ports of its own, turned by the test: no thread, no waiting but in the loop itself.
 final class Harness {
     let handler = EchoHandler()
-    let server: Server<SecureBackend<EpollBackend>, EchoHandler>
+    let server: Server<SecureBackend<SocketBackend>, EchoHandler>
     let statistics = DriverStatistics()
     let disk: DiskQueue
     let directory: TemporaryDirectory
@@ -123,7 +123,7 @@ final class Harness {
 
     init(
         _ networkMode: NetworkMode = .auto, options: ServerOptions = ServerOptions(),
-        backend: EpollBackend.Options = EpollBackend.Options(),
+        backend: SocketBackend.Options = SocketBackend.Options(),
         mode: DiskMode = .inline, signals: SignalInbox? = nil,
         security: SecurityOptions = SecurityOptions(cluster: ClusterID(high: 1, low: 2), node: NodeID(1))
     ) throws {
@@ -135,7 +135,8 @@ final class Harness {
         var backend = backend
         backend.mode = networkMode
         let network = SecureBackend(
-            try EpollBackend(options: backend, statistics: statistics), options: security, credentials: try Credentials(security),
+            try SocketBackend(options: backend, statistics: statistics), options: security,
+            credentials: try Credentials(security),
             logger: Logger(level: .error, node: "test"), statistics: statistics)
         server = try Server(
             options: options, backend: network, handler: handler, disk: disk, signals: signals,

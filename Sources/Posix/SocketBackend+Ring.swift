@@ -14,7 +14,7 @@ package enum NetworkMode: String, CaseIterable, Sendable {
 ///
 /// A connection moves to the ring after a short read, and back to epoll whenever its multishot receive ends: when it is paused, closes, sends more than its
 /// share, or finds no buffer. So all that is rare has one implementation. The ring watches the epoll descriptor.
-extension EpollBackend {
+extension SocketBackend {
     /// Who receives for a connection.
     enum Receiver: UInt8 {
         case epoll, ring

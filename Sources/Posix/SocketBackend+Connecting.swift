@@ -3,7 +3,7 @@ import CLinux
 import Glibc
 
 /// Listening, accepting and dialling.
-extension EpollBackend {
+extension SocketBackend {
     var streamBits: UInt32 { coracle_epollin() | coracle_epollout() | coracle_epollrdhup() | coracle_epollet() }
 
     package func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError) {

@@ -3,7 +3,7 @@ import CLinux
 import Glibc
 
 /// Reading, writing and closing.
-extension EpollBackend {
+extension SocketBackend {
     /// Reads what the kernel has, up to the connection's share of a turn.
     func read<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .open && slots[index].isReading, "only an open connection that wants bytes is read")

@@ -10,8 +10,8 @@ import Node
 /// An edge comes only once. So what is known to be unfinished, because a connection used up its share of the turn, or hung
 /// up behind bytes that were delivered, is kept in `unfinished` and taken up in the next turn without waiting.
 ///
-/// Where io_uring can be had, it takes over the receives and sends of busy connections (`EpollBackend+Ring`).
-package final class EpollBackend: NetworkBackend {
+/// Where io_uring can be had, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
+package final class SocketBackend: NetworkBackend {
     /// Sizes and times of a back end.
     package struct Options: Sendable {
         /// Whether io_uring is used.
