@@ -28,12 +28,9 @@ final class ScriptEngine {
         limits.bytesMax = 256 << 20
         return limits
     }()
-    /// The same for what comes from version 3 on. Neither the compiler nor a library's source can pause, so both have to end well within
-    /// an election timeout.
+    /// The same for what comes from version 3 on. The compiler can't pause, so what takes it far longer than its bytes has a limit.
     static let newSourceLimits: Limits = {
         var limits = loadLimits
-        limits.instructionsMax = 2_000_000
-        limits.sourceBytesMax = 512 << 10
         limits.longNumbersMax = 4096
         limits.formatBytesMax = 1 << 16
         return limits

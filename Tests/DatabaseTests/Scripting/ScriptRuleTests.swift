@@ -20,21 +20,21 @@ import Testing
 
     @Test func theStateDecidesWhichLimitsASourceHas() {
         let machine = TestMachine(version: .second)
-        let padding = "--" + String(repeating: "x", count: 512 << 10)
-        let (kept, compiled) = ("return 1" + padding, "#!lua\nreturn 2" + padding)
+        let padding = "local t = {" + String(repeating: "1e20,", count: 4097) + "} "
+        let (kept, compiled) = (padding + "return 1", "#!lua\n" + padding + "return 2")
         #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run(["EVAL_RO", compiled, "0"]).contains("write flag"))
         #expect(machine.run(["FUNCTION", "LOAD", library("a", padding)]) == "$1\r\na\r\n")
         machine.machine.raiseVersion(to: 3)
         for _ in ["warm", "cold"] {
-            #expect(machine.run(["EVAL", compiled, "0"]).contains("524288 are the limit"))
+            #expect(machine.run(["EVAL", compiled, "0"]).contains("more than 4096 very long"))
             #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run("FCALL a 0") == ":1\r\n")
             machine.machine.execution.scriptEngine = nil
         }
-        #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("524288 are the limit"))
-        #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("524288 are the limit"))
+        #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
+        #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
         #expect(machine.run(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
-        let numbers = "return {" + String(repeating: "1e20,", count: 4097) + "}"
-        #expect(machine.run(["SCRIPT", "LOAD", numbers]).contains("more than 4096 very long"))
+        // What earlier releases took for its length is still taken.
+        #expect(machine.run(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")
         func many(_ name: String) -> [String] {
             [
                 "FUNCTION", "LOAD",
@@ -141,7 +141,7 @@ import Testing
         }
         #expect(run(words("FUNCTION", "RESTORE") + [dump(whole)] + words("FLUSH"), pauses: 3) == Array("+OK\r\n".utf8))
         let old = TestMachine(version: .second)
-        old.run(["FUNCTION", "LOAD", library("d", "--" + String(repeating: "x", count: 512 << 10))])
+        old.run(["FUNCTION", "LOAD", library("d", "local t = {" + String(repeating: "1e20,", count: 4097) + "}")])
         #expect(run(words("FUNCTION", "RESTORE") + [dump(old)] + words("FLUSH"), pauses: 4).first == UInt8(ascii: "-"))
         #expect(sliced.run("FCALL c 0") == ":1\r\n")
     }
