@@ -53,8 +53,8 @@ extension Simulation {
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
         result.raft = options.raft
         result.raft.id = machine.id
-        // There are no users here: a connection's first command is proposed in the turn in which it comes.
-        result.access.confirmsLogins = false
+        // Without it a connection's first command is proposed in the turn in which it comes, which scenarios and planted faults count on.
+        result.access.confirmsLogins = options.planted == nil && !options.faultWeights.isEmpty
         result.log = options.log
         result.limits = options.limits
         result.absentAfter = options.absentAfter

@@ -18,8 +18,8 @@ extension Node {
 
     /// What becomes of the command in `arguments`, which begins `rest` bytes before the end of the input. Nil where it goes its usual way.
     func admit(_ connection: ClientConnection, _ resolution: CommandResolution, rest: Int) -> Taken? {
-        // Nobody who has not logged in has replies or input heaped up.
-        if !connection.login.isAccepted && connection.isBehind {
+        // Nobody who still has to log in has replies or input heaped up.
+        if !connection.login.isAccepted && connection.isBehind && claimedUser(connection, in: knownUsers) == nil {
             connection.isClosing = true
             effects.closeClients.append((connection.id, afterOutput: false))
             return .taken
