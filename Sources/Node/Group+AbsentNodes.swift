@@ -53,7 +53,7 @@ extension Group {
     /// When the leader has to say next that a node is absent.
     var absenceDeadline: Instant {
         var deadline = Instant.never
-        if !raft.canServe { return deadline }
+        if !canServe { return deadline }
         for peer in node.peers where peer.unlinkedSince != nil { deadline = min(deadline, absenceDue(peer) ?? .never) }
         for peer in node.departed { deadline = min(deadline, min(absenceDue(peer) ?? .never, endDue(peer) ?? .never)) }
         return deadline
@@ -82,12 +82,12 @@ extension Group {
 
     /// How long a link may stay silent. Where clients of the node stand in line on a leader, nobody behind them waits as long as for other links.
     func silenceMax(of peer: NodeID) -> Nanoseconds {
-        raft.canServe && machine.hasWaiting(peer) ? node.options.raft.electionTimeoutMax : node.silenceMax
+        canServe && machine.hasWaiting(peer) ? node.options.raft.electionTimeoutMax : node.silenceMax
     }
 
     /// Says of nodes that were without a link for too long that they are absent.
     func lookAfterAbsentNodes() {
-        guard raft.canServe else { return }
+        guard canServe else { return }
         for index in node.peers.indices where isAbsenceDue(node.peers[index]) {
             node.peers[index].toldAbsentAt = node.now.instant
             let peer = node.peers[index].id

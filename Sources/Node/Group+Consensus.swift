@@ -2,8 +2,16 @@ import Base
 import Consensus
 import Storage
 
+/// Asks a large value where it lies. Before a plain call into another module the compiler copies it, and counts each of its references twice.
+@inline(never)
+func inPlace<Value, Answer>(_ value: inout Value, _ question: (inout Value) -> Answer) -> Answer { question(&value) }
+
 /// What consensus asks for, and what the disk gives it.
 extension Group {
+    /// What every turn asks of consensus.
+    var canServe: Bool { inPlace(&raft) { $0.canServe } }
+    var raftDeadline: Instant { inPlace(&raft) { $0.nextDeadline } }
+
     /// Keeps account of how long no leader has been known.
     func noticeLeader() {
         if leader != nil {

@@ -121,7 +121,7 @@ extension Group {
 
     /// Whether an entry would have to wait for an answer before it could leave: what comes until then may as well be in it.
     var gathersOn: Bool {
-        payload.count < node.options.limits.entryBytesMax && (raft.isWindowFull ?? node.log.isWriting)
+        payload.count < node.options.limits.entryBytesMax && (inPlace(&raft) { $0.isWindowFull } ?? node.log.isWriting)
     }
 
     /// Proposes one entry; false when it can't be now.
@@ -160,14 +160,14 @@ extension Group {
 
     /// Whether something in the database is due, and no entry that carries the time there is on its way.
     private var isExpiryDue: Bool {
-        guard raft.canServe, expiryEntry == nil, let deadline = machine.nextDeadline else { return false }
+        guard canServe, expiryEntry == nil, let deadline = machine.nextDeadline else { return false }
         return deadline <= node.now.wall
     }
 
     /// When the leader has to propose an entry for the next expiry. Nil too while what it proposed last was not taken: it
     /// stays, and carries the time when it is.
     var expiryProposalAt: Instant? {
-        guard raft.canServe, expiryEntry == nil, payload.isEmpty, let deadline = machine.nextDeadline
+        guard canServe, expiryEntry == nil, payload.isEmpty, let deadline = machine.nextDeadline
         else { return nil }
         if deadline <= node.now.wall { return node.now.instant }
         // A key may be set to live until the end of time, which does not fit into a span: look again every hour.

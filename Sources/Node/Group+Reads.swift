@@ -121,12 +121,13 @@ extension Group {
     }
 
     func decodeArguments(_ read: ReadQueue.Read, _ bytes: ByteView) {
-        node.readArguments.removeAll(over: bytes)
+        let arguments = node.readArguments
+        arguments.removeAll(over: bytes)
         var reader = ByteReader(bytes)
         reader.offset = read.offset
         for _ in 0..<read.argumentCount {
             guard let length = reader.variable() else { return check(false, "an encoded read is whole") }
-            node.readArguments.append(offset: reader.offset, count: Int(length))
+            arguments.append(offset: reader.offset, count: Int(length))
             reader.offset += Int(length)
         }
     }

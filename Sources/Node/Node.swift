@@ -303,7 +303,7 @@ package final class Node {
 
     /// The deadlines of what the node does only once its incarnation is on disk.
     private var nextDeadlineOfSpeaking: Instant {
-        var deadline = min(min(group.raft.nextDeadlineInPlace(), participant.nextDeadline), presenceAt)
+        var deadline = min(min(group.raftDeadlineInPlace(), participant.nextDeadline), presenceAt)
         if let shutdown {
             deadline = min(deadline, shutdown.deadline)
         } else {
