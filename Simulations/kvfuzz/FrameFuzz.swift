@@ -63,7 +63,7 @@ struct FrameFuzz: FuzzTarget {
             MessageCodec.encode(message, into: again)
             return again.view.equals(frame.payload) ? nil : "a message encodes to other bytes"
         case .proposals:
-            if frame.payload.count >= 8 { _ = CommandBatch.validateSegment(frame.payload.dropFirst(8)) }
+            if frame.payload.count >= 8 { _ = CommandBatch.validateBatch(frame.payload.dropFirst(8)) }
             return nil
         case .snapshot:
             guard let message = SnapshotMessage.decode(frame.payload) else { return nil }
@@ -98,7 +98,7 @@ struct FrameFuzz: FuzzTarget {
         case 1:
             let payload = ByteBuffer()
             payload.append(integer: random.next())
-            appendSegment(&random, to: payload)
+            appendBatch(&random, to: payload)
             PeerFrame.encode(.proposals, payload: payload.view, into: stream)
         default:
             let payload = ByteBuffer()
@@ -107,7 +107,7 @@ struct FrameFuzz: FuzzTarget {
         }
     }
 
-    private func appendSegment(_ random: inout RandomGenerator, to buffer: ByteBuffer) {
+    private func appendBatch(_ random: inout RandomGenerator, to buffer: ByteBuffer) {
         let items = ByteBuffer()
         let count = random.index(below: 4)
         let arguments = Arguments()
@@ -120,7 +120,7 @@ struct FrameFuzz: FuzzTarget {
                     database: random.index(below: 16), connection: random.next(), arguments: arguments, to: items)
             }
         }
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(1), incarnation: Incarnation(1), first: 1 + random.next(below: 1 << 40), count: count,
             byteCount: items.count, to: buffer)
         buffer.append(items.view)

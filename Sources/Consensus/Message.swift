@@ -34,9 +34,9 @@ package struct Message: Equatable, Sendable {
         case timeoutNow
         /// Leader to a follower whose next entry is no longer in the log: a state file that covers everything through `index`, at
         /// least, is to be had by another way.
-        case installSnapshot(index: LogIndex, term: Term)
+        case installStateFile(index: LogIndex, term: Term)
         /// Follower to leader: everything through `index` is durable here, by a state file; or the attempt failed.
-        case installSnapshotResponse(index: LogIndex, succeeded: Bool)
+        case installStateFileResponse(index: LogIndex, succeeded: Bool)
         /// To everybody: whether the sender came back with less than it had (`Raft+Returning`). Not a matter of terms.
         case standing(isReturning: Bool)
         /// Leader to a returning member: the entry at `index`, appended after the return, is committed, and durable at the member.
@@ -45,7 +45,7 @@ package struct Message: Equatable, Sendable {
         /// Whether it answers another message, or asks a leader for something: what only a member has to say.
         var isAnswer: Bool {
             switch self {
-            case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .installSnapshotResponse,
+            case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .installStateFileResponse,
                 .readIndexRequest:
                 true
             default: false

@@ -71,7 +71,7 @@ extension Raft {
     /// The state file that the leader announced could not be had: it is told, and asks again later.
     package mutating func installFailed(index: LogIndex) {
         guard role == .follower, let leader else { return }
-        send(.installSnapshotResponse(index: index, succeeded: false), to: leader)
+        send(.installStateFileResponse(index: index, succeeded: false), to: leader)
     }
 
     /// The leader has no entry of the log for this member any more, only a state file.
@@ -92,6 +92,6 @@ extension Raft {
             withheld = max(index, withheld ?? .zero)
             return
         }
-        promise(.installSnapshotResponse(index: index, succeeded: true), to: leader, through: index)
+        promise(.installStateFileResponse(index: index, succeeded: true), to: leader, through: index)
     }
 }

@@ -76,7 +76,7 @@ extension Raft {
         case .appendResponse(let response):
             guard case .accepted(let index) = response.outcome else { break }
             hold(index <= durableIndex, "what is acknowledged is durable")
-        case .installSnapshotResponse(let index, _): hold(index <= durableIndex, "what is acknowledged is durable")
+        case .installStateFileResponse(let index, _): hold(index <= durableIndex, "what is acknowledged is durable")
         case .voteResponse:
             hold(savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a vote that is given is durable")
         default: break

@@ -25,8 +25,8 @@ extension Raft {
         }
         switch message.body {
         case .preVoteRequest, .preVoteResponse, .voteRequest, .voteResponse, .timeoutNow: receiveElection(message)
-        case .append, .heartbeat, .installSnapshot, .readmission: receiveAsFollower(message)
-        case .appendResponse, .heartbeatResponse, .installSnapshotResponse: receiveAsLeader(message)
+        case .append, .heartbeat, .installStateFile, .readmission: receiveAsFollower(message)
+        case .appendResponse, .heartbeatResponse, .installStateFileResponse: receiveAsLeader(message)
         case .readIndexRequest(let id): receiveReadIndexRequest(id, from: message.from)
         case .readIndexResponse(let id, let index, let wall): receiveReadGrant(id, index: index, wall: wall)
         case .standing: check(false, "a member's standing is no matter of terms")
@@ -52,7 +52,7 @@ extension Raft {
         case .appendResponse(let response):
             guard case .rejected(let previousIndex, let hintIndex, _) = response.outcome else { return true }
             return previousIndex.rawValue <= numberMax && hintIndex <= previousIndex
-        case .installSnapshot(let index, let term):
+        case .installStateFile(let index, let term):
             return index.rawValue <= numberMax && term <= message.term
         case .readmission(let index):
             return index.rawValue <= numberMax
@@ -70,7 +70,7 @@ extension Raft {
             return true
         case .voteRequest(let request) where ignores(request, from: message.from):
             return false
-        case .append, .heartbeat, .installSnapshot, .readmission:
+        case .append, .heartbeat, .installStateFile, .readmission:
             becomeFollower(term: message.term, leader: message.from)
         default:
             becomeFollower(term: message.term, leader: nil)
@@ -91,8 +91,8 @@ extension Raft {
             send(reject(append, hintIndex: .zero, hintTerm: .zero), to: message.from)
         case .heartbeat:
             send(.heartbeatResponse(readRound: 0), to: message.from)
-        case .installSnapshot(let index, _):
-            send(.installSnapshotResponse(index: index, succeeded: false), to: message.from)
+        case .installStateFile(let index, _):
+            send(.installStateFileResponse(index: index, succeeded: false), to: message.from)
         default:
             break
         }
@@ -123,7 +123,7 @@ extension Raft {
         case .heartbeat(let heartbeat):
             commit(through: min(heartbeat.commitIndex, log.lastIndex))
             send(.heartbeatResponse(readRound: mayAcknowledge ? heartbeat.readRound : 0), to: message.from)
-        case .installSnapshot(let index, let term):
+        case .installStateFile(let index, let term):
             receiveInstall(index, term, from: message.from)
         case .readmission(let index):
             receiveReadmission(index, from: message.from)
@@ -140,7 +140,7 @@ extension Raft {
             receiveAppendResponse(response.outcome, from: position)
         case .heartbeatResponse(let round):
             confirmRound(round, by: position)
-        case .installSnapshotResponse(let index, let succeeded):
+        case .installStateFileResponse(let index, let succeeded):
             receiveInstallResponse(index: index, succeeded: succeeded, from: position)
         default:
             check(false, "a follower's answer is received as one")

@@ -146,7 +146,7 @@ extension Raft {
         progress[position].stateFileIndex = log.baseIndex
         progress[position].probeSentAt = clock
         progress[position].lastSent = clock
-        send(.installSnapshot(index: log.baseIndex, term: log.baseTerm), to: progress[position].peer)
+        send(.installStateFile(index: log.baseIndex, term: log.baseTerm), to: progress[position].peer)
     }
 
     private mutating func noteCommitSent(_ index: LogIndex, to position: Int) {

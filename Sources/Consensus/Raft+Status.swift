@@ -37,7 +37,4 @@ extension Raft {
         }
         return deadline
     }
-
-    /// `nextDeadline` for an owner that keeps the member in a class: a mutating call is made in place, any other on a copy.
-    @inline(never) package mutating func nextDeadlineInPlace() -> Instant { nextDeadline }
 }

@@ -13,7 +13,7 @@
 //   The data of a family is in `Table/`, the bodies of its commands are in `Commands/` (of LPOS: `ListCommands+Table`,
 //   `ListCommands+Search`).
 // - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers.
-// - `Keyspace`, `Segment`, `Entry`: the table in memory, from the outside in.
+// - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in.
 // - `CommandBatch`: the bytes of a log entry.
 // - `StateRecord` and `StateLoader` (`State/`): the whole state as bytes, recorded slice by slice while commands go on, and back.
 // - `SystemRecordKind` and `Deliveries` (`System/`): what is kept besides the data of users; what a command tells other clients than

@@ -7,6 +7,20 @@ import RESP
 /// input only if its reply is certain to come after all earlier ones; otherwise the connection is *stalled* and its input
 /// waits.
 final class ClientConnection {
+    /// Why the reply to a command that the node answers itself comes later.
+    enum Waiting: Equatable {
+        /// DEBUG SLEEP.
+        case time(Instant)
+        /// DEBUG RELOAD.
+        case selfCheck
+        /// SCRIPT KILL of a script in the log.
+        case scriptEnd
+        /// SAVE.
+        case stateFile
+        /// The driver reads or writes a file: KV.SNAPSHOT FETCH, ACL LOAD and SAVE.
+        case file
+    }
+
     let id: ConnectionID
     let address: String
     let localAddress: String
@@ -84,18 +98,10 @@ final class ClientConnection {
     var skipsReply = false
     /// The proposal whose reply is not written (after `CLIENT REPLY SKIP`); 0 for none.
     var skippedProposal: UInt64 = 0
-    /// Set by `DEBUG SLEEP`: nothing more is taken from the input until then.
-    var sleepsUntil: Instant?
+    /// What the node waits for before it answers a command of its own. Nothing more is taken from the input until then.
+    var waiting: Waiting?
     /// The command whose reply the node owes, to be counted when it is given: its index in the table, its words, when it was taken.
     var owed: (index: Int, words: [[UInt8]], taken: Instant)?
-    /// `DEBUG RELOAD` is at work: nothing more is taken from the input until it has answered.
-    var isSelfChecking = false
-    /// `SCRIPT KILL` waits for the end of a script in the log, likewise.
-    var isEndingScript = false
-    /// `SAVE` is at work, likewise.
-    var isSaving = false
-    /// `KV.SNAPSHOT FETCH`, `ACL LOAD` or `ACL SAVE` waits for the disk, likewise.
-    var isFetching = false
     /// CLIENT TRACKING is on (`Node+Tracking`).
     var tracking: ClientTracking?
     var isNoEvict = false
@@ -128,7 +134,7 @@ final class ClientConnection {
     var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !owesLocalReply }
 
     /// Whether a command that its node answers by itself is still to be answered. Whatever follows it waits.
-    var owesLocalReply: Bool { sleepsUntil != nil || isSelfChecking || isEndingScript || isSaving || isFetching }
+    var owesLocalReply: Bool { waiting != nil }
 
     /// Where the next reply goes.
     var writer: ReplyWriter { ReplyWriter(output, version: version, discards: repliesAreOff || skipsReply) }

@@ -14,7 +14,7 @@ extension Group {
         if suspendedRead != nil { goOnReading() }
         if committed.isEmpty || suspendedRead != nil || isOutdated { return }
         machine.hearOrders(among: committed)
-        var entries: [LogEntry] = []
+        var entries: [Entry] = []
         swap(&entries, &committed)
         if !machine.isSuspended { node.changesBefore = machine.changes }
         let count = apply(entries)
@@ -30,7 +30,7 @@ extension Group {
     }
 
     /// Applies entries until a script is suspended; returns how many are applied.
-    private func apply(_ entries: [LogEntry]) -> Int {
+    private func apply(_ entries: [Entry]) -> Int {
         var count = 0
         for entry in entries {
             if !apply(entry) { break }
@@ -59,7 +59,7 @@ extension Group {
     }
 
     /// Applies an entry, or goes on with it; false where a script is suspended, or this release can't follow.
-    private func apply(_ entry: LogEntry) -> Bool {
+    private func apply(_ entry: Entry) -> Bool {
         // Each is counted once for the entry, not for every item.
         let node: Node = node
         let (machine, deliveries, nobody) = (machine, machine.execution.deliveries, node.discardingWriter)

@@ -2,10 +2,10 @@ import Base
 import Consensus
 import Database
 
-/// The way of a write (docs/design.md, sections 3 and 5): gathered in this turn's frame, given to the leader (perhaps this node),
+/// The way of a write (docs/design.md, sections 3 and 5): gathered in this turn's batch, given to the leader (perhaps this node),
 /// put into one log entry with everybody else's, and executed when it is applied.
 extension Group {
-    /// Closes this turn's frame and gives what is unsent to the leader.
+    /// Closes this turn's batch and gives what is unsent to the leader.
     func routeProposals() {
         proposals.seal(now: node.now.instant)
         let leader = leader
@@ -26,45 +26,45 @@ extension Group {
             proposedAt.removeAll()
         }
         if leader == node.id {
-            proposals.takeUnsent(windowBytes: node.options.limits.proposalWindowBytes) { addSegment($0.bytes) }
+            proposals.takeUnsent(windowBytes: node.options.limits.proposalWindowBytes) { addBatch($0.bytes) }
         } else if let link = node.openLink(to: leader) {
-            proposals.takeUnsent(windowBytes: node.options.limits.proposalWindowBytes) { frame in
+            proposals.takeUnsent(windowBytes: node.options.limits.proposalWindowBytes) { batch in
                 let start = node.beginFrame(.proposals, to: leader, on: link)
                 link.output.append(integer: term.rawValue)
-                link.output.append(frame.bytes)
+                link.output.append(batch.bytes)
                 node.endFrame(start, on: link)
-                node.statistics.proposalsForwarded += UInt64(frame.count)
+                node.statistics.proposalsForwarded += UInt64(batch.count)
             }
         }
     }
 
-    /// Puts a segment into the next entry, or behind those that wait for the one after.
-    private func addSegment(_ segment: [UInt8]) {
-        if fits(segment.count) {
-            segment.withView { addToPayload($0) }
+    /// Puts a batch into the next entry, or behind those that wait for the one after.
+    private func addBatch(_ batch: [UInt8]) {
+        if fits(batch.count) {
+            batch.withView { addToPayload($0) }
         } else {
-            waitingSegments.append(segment)
+            waitingBatches.append(batch)
         }
     }
 
-    /// An entry takes one segment of any size, or several while it stays below its limit.
+    /// An entry takes one batch of any size, or several while it stays below its limit.
     private func fits(_ bytes: Int) -> Bool {
-        waitingSegments.isEmpty && (payload.isEmpty || payload.count + bytes <= node.options.limits.entryBytesMax)
+        waitingBatches.isEmpty && (payload.isEmpty || payload.count + bytes <= node.options.limits.entryBytesMax)
     }
 
-    private func addToPayload(_ segment: ByteView) {
+    private func addToPayload(_ batch: ByteView) {
         if payload.isEmpty { beginPayload() }
-        if let owner = header(of: segment)?.owner, owner != node.id, !payloadOwners.contains(owner) {
+        if let owner = header(of: batch)?.owner, owner != node.id, !payloadOwners.contains(owner) {
             payloadOwners.append(owner)
         }
-        payload.append(segment)
+        payload.append(batch)
     }
 
     /// Drops what gathered for an entry of a leadership that is over: its owners propose it again.
     private func dropGathered() {
         payload.removeAll()
         payloadOwners.removeAll()
-        waitingSegments.removeAll()
+        waitingBatches.removeAll()
     }
 
     /// Time and seed are filled in when the entry is proposed.
@@ -76,8 +76,8 @@ extension Group {
     /// Takes a frame of commands that another node sent to this one as the leader of a term.
     func takeProposals(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
-        guard let term = reader.integer(UInt64.self), let segment = reader.bytes(reader.remaining),
-            CommandBatch.validateSegment(segment), let header = header(of: segment), header.owner == peer, header.count > 0
+        guard let term = reader.integer(UInt64.self), let batch = reader.bytes(reader.remaining),
+            CommandBatch.validateBatch(batch), let header = header(of: batch), header.owner == peer, header.count > 0
         else {
             node.log(.warning, "closed the link with node \(peer): a frame of commands is malformed")
             return node.closeLink(link)
@@ -97,10 +97,10 @@ extension Group {
         } else {
             proposedThrough.append((peer, header.incarnation, last))
         }
-        if fits(segment.count) { addToPayload(segment) } else { waitingSegments.append(segment.array) }
+        if fits(batch.count) { addToPayload(batch) } else { waitingBatches.append(batch.array) }
     }
 
-    /// On the leader: makes log entries of the gathered segments, one as a rule.
+    /// On the leader: makes log entries of the gathered batches, one as a rule.
     func propose() {
         // Whoever does not lead any more holds nothing back: its turns would follow one another without end.
         isHeldBack = false
@@ -110,11 +110,11 @@ extension Group {
         isHeldBack = !payload.isEmpty && gathersOn
         if isHeldBack { return }
         while !payload.isEmpty && proposePayload() {
-            while let next = waitingSegments.first,
+            while let next = waitingBatches.first,
                 payload.isEmpty || payload.count + next.count <= node.options.limits.entryBytesMax
             {
                 next.withView { addToPayload($0) }
-                _ = waitingSegments.popFirst()
+                _ = waitingBatches.popFirst()
             }
         }
     }
@@ -143,7 +143,7 @@ extension Group {
             return true
         case .overloaded, .transferring:
             if isPlanted("dropWhenOverloaded") { dropGathered() }
-            // The segments stay; they go into a later entry.
+            // The batches stay; they go into a later entry.
             return false
         case .notLeader:
             dropGathered()
@@ -151,9 +151,9 @@ extension Group {
         }
     }
 
-    private func header(of segment: ByteView) -> CommandBatch.SegmentHeader? {
-        var reader = ByteReader(segment)
-        return CommandBatch.segmentHeader(&reader)
+    private func header(of batch: ByteView) -> CommandBatch.BatchHeader? {
+        var reader = ByteReader(batch)
+        return CommandBatch.batchHeader(&reader)
     }
 
     // MARK: expiry (docs/design.md, 4.7)

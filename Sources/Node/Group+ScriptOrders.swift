@@ -30,7 +30,7 @@ extension Group {
 
     /// Has the script in the log ended, for a client that waits for what comes of it.
     func endScript(_ script: StateMachine.ScriptInLog, for connection: ClientConnection) {
-        connection.isEndingScript = true
+        connection.waiting = .scriptEnd
         let isTold = ordering.enders.contains { $0.script == script }
         ordering.enders.append((connection.id, script))
         if isTold { return }
@@ -60,7 +60,7 @@ extension Group {
                 node.replyError(connection, "NOTBUSY No scripts in execution right now.")
             }
             node.answered(connection)
-            connection.isEndingScript = false
+            connection.waiting = nil
             node.resumeWhenIdle(connection)
         }
     }

@@ -3,9 +3,6 @@ import Consensus
 import Database
 import DistributedSnapshot
 
-/// An entry of a group's log. (`Database` has entries of its own.)
-typealias LogEntry = Consensus.Entry
-
 /// One Raft group on this node: consensus, the state machine, and what is on its way between them and the clients.
 ///
 /// The way of a write is `Group+Proposals` (into an entry of the log), `Group+Consensus` (committed), `Group+Apply` (carried out, and answered where its
@@ -25,15 +22,15 @@ final class Group {
     var raftEffects = RaftEffects()
 
     // As leader.
-    /// The next entry: header and segments, complete but for its time.
+    /// The next entry: header and batches, complete but for its time.
     let payload = ByteBuffer(capacity: 1 << 16)
-    /// Segments that did not fit into the next entry, in order.
-    var waitingSegments = RingBuffer<[UInt8]>()
-    /// Other nodes that have segments in it.
+    /// Batches that did not fit into the next entry, in order.
+    var waitingBatches = RingBuffer<[UInt8]>()
+    /// Other nodes that have batches in it.
     var payloadOwners: [NodeID] = []
     /// Entries of this leadership that are not committed yet and have other nodes' commands in them.
     var proposedFor = RingBuffer<(index: LogIndex, node: NodeID)>()
-    /// When the first segment of the next entry came.
+    /// When the first batch of the next entry came.
     var payloadSince = Instant(nanoseconds: 0)
     /// The next entry waits for what is on its way (`gathersOn`).
     var isHeldBack = false
@@ -81,7 +78,7 @@ final class Group {
 
     /// Committed entries, to be applied at the beginning of the next turn's end, which follows without waiting. The first may have begun, and wait
     /// for a script.
-    var committed: [LogEntry] = []
+    var committed: [Entry] = []
     /// What this node has to do when the suspended script is over (`Group+Scripts`).
     var suspendedCommand: SuspendedCommand?
     var suspendedRead: SuspendedRead?

@@ -16,7 +16,7 @@ struct GroupRecovery: RecoveryVisitor {
     /// The log began anew there, or must, because it ends before the state file or holds another history at its end.
     private(set) var restart: (index: LogIndex, term: Term)?
     /// Entries kept for the log cache and for what is not applied yet, contiguous up to `state.lastIndex`.
-    private var tail = RingBuffer<LogEntry>()
+    private var tail = RingBuffer<Entry>()
     private var tailBytes = 0
     private let cacheBytesMax: Int
     private let report: (Int, Int) -> Void
@@ -37,7 +37,7 @@ struct GroupRecovery: RecoveryVisitor {
         report = progress
     }
 
-    mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: LogEntry.Kind, payload: ByteView) {
+    mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Entry.Kind, payload: ByteView) {
         guard group == .first else { return }
         check(index > min(state.commitHint, state.lastIndex), "a committed entry is never replaced")
         while let last = tail.last, last.index >= index { dropLast(last) }
@@ -53,12 +53,12 @@ struct GroupRecovery: RecoveryVisitor {
             check(state.termRuns.last.map { $0.term < term } ?? true, "terms in a log do not go back")
             state.termRuns.append(TermRun(first: index, term: term))
         }
-        tail.append(LogEntry(term: term, index: index, kind: kind, payload: payload.array))
+        tail.append(Entry(term: term, index: index, kind: kind, payload: payload.array))
         tailBytes += payload.count
         state.lastIndex = index
     }
 
-    private mutating func dropLast(_ entry: LogEntry) {
+    private mutating func dropLast(_ entry: Entry) {
         tailBytes -= entry.payload.count
         _ = tail.popLast()
     }
@@ -155,7 +155,7 @@ struct GroupRecovery: RecoveryVisitor {
         // Whoever sent the state file was in this term, or in a later one; nobody was voted for in it.
         if state.hardState.term < state.baseTerm { state.hardState = HardState(term: state.baseTerm) }
         state.commitHint = max(state.commitHint, stateIndex)
-        var entries: [LogEntry] = []
+        var entries: [Entry] = []
         entries.reserveCapacity(tail.count)
         while let entry = tail.popFirst() { entries.append(entry) }
         state.tail = entries

@@ -8,7 +8,7 @@ package enum MessageCodec {
     private enum Kind: UInt8 {
         case preVoteRequest = 1
         case preVoteResponse, voteRequest, voteResponse, append, appendAccepted, appendRejected, heartbeat
-        case heartbeatResponse, readIndexRequest, readIndexResponse, timeoutNow, installSnapshot, installSnapshotResponse
+        case heartbeatResponse, readIndexRequest, readIndexResponse, timeoutNow, installStateFile, installStateFileResponse
         case standing, readmission
     }
 
@@ -64,12 +64,12 @@ package enum MessageCodec {
             buffer.append(integer: wall.microseconds)
         case .timeoutNow:
             begin(.timeoutNow)
-        case .installSnapshot(let index, let term):
-            begin(.installSnapshot)
+        case .installStateFile(let index, let term):
+            begin(.installStateFile)
             buffer.append(integer: index.rawValue)
             buffer.append(integer: term.rawValue)
-        case .installSnapshotResponse(let index, let succeeded):
-            begin(.installSnapshotResponse)
+        case .installStateFileResponse(let index, let succeeded):
+            begin(.installStateFileResponse)
             buffer.append(integer: index.rawValue)
             buffer.append(byte: succeeded ? 1 : 0)
         case .standing(let isReturning):
@@ -140,12 +140,12 @@ package enum MessageCodec {
             else { return nil }
             return .readIndexResponse(id: id, index: LogIndex(index), wall: WallTime(microseconds: wall))
         case .timeoutNow: return .timeoutNow
-        case .installSnapshot:
+        case .installStateFile:
             guard let index = reader.integer(UInt64.self), let term = reader.integer(UInt64.self) else { return nil }
-            return .installSnapshot(index: LogIndex(index), term: Term(term))
-        case .installSnapshotResponse:
+            return .installStateFile(index: LogIndex(index), term: Term(term))
+        case .installStateFileResponse:
             guard let index = reader.integer(UInt64.self), let succeeded = decodeFlag(&reader) else { return nil }
-            return .installSnapshotResponse(index: LogIndex(index), succeeded: succeeded)
+            return .installStateFileResponse(index: LogIndex(index), succeeded: succeeded)
         case .standing: return decodeFlag(&reader).map { .standing(isReturning: $0) }
         case .readmission: return reader.integer(UInt64.self).map { .readmission(index: LogIndex($0)) }
         }

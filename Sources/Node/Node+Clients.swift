@@ -326,7 +326,7 @@ extension Node {
         connection.skippedProposal = group.proposals.nextNumber - 1
     }
 
-    /// Adds a command to this turn's frame.
+    /// Adds a command to this turn's batch.
     func gatherProposal(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ connection: ClientConnection, database: Int
     ) {
@@ -339,7 +339,7 @@ extension Node {
         connection.proposalsInFlight += 1
     }
 
-    /// Counts the item that was added, and closes the frame when it is long.
+    /// Counts the item that was added, and closes the batch when it is long.
     @inline(__always)
     func itemGathered() {
         _ = group.proposals.gathered()
@@ -358,7 +358,7 @@ extension Node {
     func letWaitingWritersGo() {
         if group.hasLetGo || !isRefusingCommands { return }
         group.hasLetGo = true
-        let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.isEndingScript) && !$0.isClosing }.sorted {
+        let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing }.sorted {
             $0.id < $1.id
         }
         if waiting.isEmpty { return }
@@ -440,9 +440,9 @@ extension Node {
     func wakeSleepers() {
         if sleeping.isEmpty { return }
         sleeping.removeAll { id in
-            guard let connection = clients[id.rawValue], let until = connection.sleepsUntil else { return true }
+            guard let connection = clients[id.rawValue], case .time(let until) = connection.waiting else { return true }
             if until > now.instant { return false }
-            connection.sleepsUntil = nil
+            connection.waiting = nil
             connection.writer.ok()
             noteOwed(connection)
             answered(connection)

@@ -216,7 +216,7 @@ extension Node {
         case .appendResponse(let response):
             guard case .accepted(let matchIndex) = response.outcome else { return }
             peers[index].memory.has(through: matchIndex, in: message.term)
-        case .installSnapshotResponse(let matchIndex, succeeded: true):
+        case .installStateFileResponse(let matchIndex, succeeded: true):
             peers[index].memory.has(through: matchIndex, in: message.term)
         case .voteResponse(granted: true):
             peers[index].memory.votedIn = max(peers[index].memory.votedIn, message.term)

@@ -80,7 +80,7 @@ extension Node {
     }
 
     private func runRound() {
-        if group.raftDeadlineInPlace() <= now.instant { group.raft.tick(now: now, random: random.next()) }
+        if group.raftDeadline <= now.instant { group.raft.tick(now: now, random: random.next()) }
         group.noticeLeader()
         group.continueLargeCommand()
         group.routeProposals()

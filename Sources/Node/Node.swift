@@ -296,14 +296,14 @@ package final class Node {
         if let first = readyRequests.first { deadline = min(deadline, first.until) }
         if let lookForRoomAt { deadline = min(deadline, lookForRoomAt) }
         for connection in sleeping {
-            if let until = clients[connection.rawValue]?.sleepsUntil { deadline = min(deadline, until) }
+            if case .time(let until) = clients[connection.rawValue]?.waiting { deadline = min(deadline, until) }
         }
         return deadline
     }
 
     /// The deadlines of what the node does only once its incarnation is on disk.
     private var nextDeadlineOfSpeaking: Instant {
-        var deadline = min(min(group.raftDeadlineInPlace(), participant.nextDeadline), presenceAt)
+        var deadline = min(min(group.raftDeadline, participant.nextDeadline), presenceAt)
         if let shutdown {
             deadline = min(deadline, shutdown.deadline)
         } else {

@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Database
 import RESP
 import Storage
@@ -23,7 +24,7 @@ final class SelfCheck {
     /// The read of the log on its way; nil while the log is not durable far enough.
     var reading: UInt64?
     /// What was read and is not applied yet. What lies behind the target may have orders to a script before it.
-    private var entries: [LogEntry] = []
+    private var entries: [Entry] = []
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
     private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
@@ -59,7 +60,7 @@ final class SelfCheck {
     }
 
     /// Takes entries to be applied.
-    func take(_ entries: [LogEntry]) {
+    func take(_ entries: [Entry]) {
         self.entries += entries
         if let last = entries.last { lastRead = last.index }
     }
@@ -95,7 +96,7 @@ extension Group {
         if selfCheck != nil || reload != nil { return node.replyError(connection, "ERR another DEBUG RELOAD is in progress") }
         if machine.appliedIndex == .zero { return connection.writer.ok() }
         // The reply comes when everything is read; until then the connection waits.
-        connection.isSelfChecking = true
+        connection.waiting = .selfCheck
         reload = (connection.id, saves ? machine.appliedIndex : .zero)
         if !beginSelfCheck() { node.wantStateFile() }
     }
@@ -186,7 +187,7 @@ extension Group {
         guard let connection = node.clients[id.rawValue] else { return }
         if let error { node.replyError(connection, error) } else { connection.writer.ok() }
         node.answered(connection)
-        connection.isSelfChecking = false
+        connection.waiting = nil
         node.noteOwed(connection)
         node.resumeWhenIdle(connection)
     }

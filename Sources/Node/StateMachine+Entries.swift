@@ -5,7 +5,7 @@ import RESP
 
 extension StateMachine {
     /// Looks for orders to a script that awaits one, in those of the committed entries that it has not seen; false where there are no such.
-    @discardableResult func hearOrders(among entries: some Sequence<LogEntry>) -> Bool {
+    @discardableResult func hearOrders(among entries: some Sequence<Entry>) -> Bool {
         if !awaitsOrder { return false }
         let before = ordersHeardThrough
         for entry in entries where entry.index > before {
@@ -17,7 +17,7 @@ extension StateMachine {
     }
 
     /// Applies the last entries that there are, for a restoration. No more orders come to a script than those have.
-    func apply(_ entries: [LogEntry]) {
+    func apply(_ entries: [Entry]) {
         let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         for (place, entry) in entries.enumerated() {
             if apply(entry, replies: nobody) { continue }
@@ -33,7 +33,7 @@ extension StateMachine {
     ///
     /// - Parameter nobody: a writer that discards.
     /// - Returns: false where a script is suspended: the same entry is to be given again.
-    @discardableResult func apply(_ entry: LogEntry, replies nobody: ReplyWriter) -> Bool {
+    @discardableResult func apply(_ entry: Entry, replies nobody: ReplyWriter) -> Bool {
         apply(entry, goingOn: { goOn(payload: $0) }) {
             execute(reply: nobody)
             return true
@@ -47,7 +47,7 @@ extension StateMachine {
     ///   - carryOut: executes the current item; false to stop for good.
     /// - Returns: whether the entry is applied.
     @inline(__always)
-    func apply(_ entry: LogEntry, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
+    func apply(_ entry: Entry, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
         guard entry.kind == .command else {
             applyEmpty(index: entry.index, term: entry.term)
             return true

@@ -56,7 +56,7 @@ import Testing
                 case 2: body = .preVoteResponse(granted: generator.chance(1, in: 2))
                 case 3: body = .heartbeat(.init(commitIndex: LogIndex(first), readRound: second))
                 case 4: body = .readIndexResponse(id: first, index: LogIndex(second), wall: member.now.wall)
-                case 5: body = .installSnapshot(index: LogIndex(first), term: Term(second))
+                case 5: body = .installStateFile(index: LogIndex(first), term: Term(second))
                 case 6: body = rejected(first, hint: second, term: first)
                 case 7: body = .readIndexRequest(id: first)
                 default: body = append(previous: first, term: second, [(first &+ 1, second), (second, first)])

@@ -277,12 +277,12 @@ import Testing
         member.becomeLeader()
         member.receive(rejected(11, hint: 4, term: 1), from: 2, term: 4)
         member.receive(rejected(10, hint: 4, term: 1), from: 2, term: 4)
-        #expect(member.bodies(to: 2) == [.installSnapshot(index: LogIndex(10), term: Term(2))])
+        #expect(member.bodies(to: 2) == [.installStateFile(index: LogIndex(10), term: Term(2))])
         #expect(member.raft.peers.first?.state == .stateFile)
         _ = member.propose("x")
         member.drain()
         #expect(member.appends(to: 2).isEmpty)
-        member.receive(.installSnapshotResponse(index: LogIndex(10), succeeded: true), from: 2, term: 4)
+        member.receive(.installStateFileResponse(index: LogIndex(10), succeeded: true), from: 2, term: 4)
         #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(10)])
     }
 }

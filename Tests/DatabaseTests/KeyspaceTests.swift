@@ -11,7 +11,7 @@ import Testing
         var random = RandomGenerator(seed: seed)
         var model: [String: String] = [:]
         for step in 0..<12_000 {
-            // Phases of growth and of shrinking, so that segments split and merge.
+            // Phases of growth and of shrinking, so that subtables split and merge.
             let grows = (step / 3000) % 2 == 0
             let key = "key:\(random.index(below: 4000))"
             if random.chance(grows ? 9 : 2, in: 10) {

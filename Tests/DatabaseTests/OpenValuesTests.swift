@@ -6,7 +6,7 @@ import Testing
 
 /// Small collections stand in their entries as bare pages; commands see objects.
 @Suite struct OpenValuesTests {
-    private func entry(_ machine: TestMachine, _ key: String) -> Entry? {
+    private func entry(_ machine: TestMachine, _ key: String) -> StoredKey? {
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0) }
     }
 

@@ -20,7 +20,7 @@ import Testing
             while !item.isComplete {
                 item.appendPiece(arguments, bytesMax: bytes, to: items)
                 let segment = ByteBuffer()
-                CommandBatch.appendSegmentHeader(
+                CommandBatch.appendBatchHeader(
                     owner: NodeID(owner), incarnation: Incarnation(incarnation), first: first + UInt64(segments.count), count: 1,
                     byteCount: items.count, to: segment)
                 segment.append(items.view)
@@ -39,7 +39,7 @@ import Testing
     @Test(arguments: [1, 2, 7, 100, 311])
     func theLastPieceExecutesTheCommand(pieceBytes: Int) {
         let segments = pieces(words, of: pieceBytes, first: 1)
-        #expect(segments.allSatisfy { $0.withView { CommandBatch.validateSegment($0) } })
+        #expect(segments.allSatisfy { $0.withView { CommandBatch.validateBatch($0) } })
         let output = ByteBuffer()
         for (index, segment) in segments.enumerated() {
             #expect(output.isEmpty)
@@ -141,7 +141,7 @@ import Testing
                 if random.chance(1, in: 3) {
                     segment[28 + random.index(below: segment.count - 28)] ^= UInt8(1 + random.index(below: 255))
                 }
-                guard segment.withView({ CommandBatch.validateSegment($0) }) else { break }
+                guard segment.withView({ CommandBatch.validateBatch($0) }) else { break }
                 machine.apply(machine.payload([segment]))
             }
         }

@@ -122,7 +122,7 @@ import Testing
         try expectWhole(record, output, is: twin)
     }
 
-    /// Where segments are merged between two slices, the place of the walk can lie between two keys of one tag.
+    /// Where subtables are merged between two slices, the place of the walk can lie between two keys of one tag.
     @Test func theTableShrinksWhileTheWalkIsBetweenKeysOfOneTag() throws {
         let machine = TestMachine()
         let keys = (0..<3_000).map { "k\($0)" }
@@ -130,7 +130,7 @@ import Testing
         let keyspace = machine.machine.execution.keyspaces[0]
         func hash(_ key: String) -> UInt64 { Array(key.utf8).withView { keyspace.hashOf($0) } }
         let ordered = keys.sorted { hash($0) < hash($1) }
-        // Neighbours whose hashes begin with the same 16 bits: one tag where there is one segment.
+        // Neighbours whose hashes begin with the same 16 bits: one tag where there is one subtable.
         let pairs = zip(ordered, ordered.dropFirst()).filter { hash($0) >> 48 == hash($1) >> 48 }.map(\.0)
         try #require(pairs.count > 10)
         for first in pairs.prefix(4) {

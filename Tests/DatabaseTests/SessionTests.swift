@@ -80,9 +80,9 @@ import Testing
             (0, [Array("SET".utf8), Array("key".utf8), [UInt8](repeating: 7, count: 300)]), (15, [Array("PING".utf8)]),
         ]
         let segment = machine.segment(items, first: 9)
-        #expect(segment.withView { CommandBatch.validateSegment($0) })
-        for count in 0..<segment.count { #expect(!Array(segment[..<count]).withView { CommandBatch.validateSegment($0) }) }
-        #expect(!(segment + [0]).withView { CommandBatch.validateSegment($0) })
+        #expect(segment.withView { CommandBatch.validateBatch($0) })
+        for count in 0..<segment.count { #expect(!Array(segment[..<count]).withView { CommandBatch.validateBatch($0) }) }
+        #expect(!(segment + [0]).withView { CommandBatch.validateBatch($0) })
     }
 
     @Test func damagedSegmentsNeverTrap() {
@@ -94,7 +94,7 @@ import Testing
             for _ in 0..<1 + random.index(below: 4) {
                 damaged[random.index(below: damaged.count)] = UInt8(truncatingIfNeeded: random.next())
             }
-            _ = damaged.withView { CommandBatch.validateSegment($0) }
+            _ = damaged.withView { CommandBatch.validateBatch($0) }
         }
     }
 
@@ -102,7 +102,7 @@ import Testing
         let buffer = ByteBuffer()
         CommandBatch.beginPayload(time: WallTime(microseconds: 1), seed: 2, to: buffer)
         withArguments([Array("GET".utf8), Array("k".utf8)]) { arguments in
-            CommandBatch.appendSegmentHeader(
+            CommandBatch.appendBatchHeader(
                 owner: NodeID(3), incarnation: Incarnation(4), first: 5, count: 1, byteCount: 9, to: buffer)
             CommandBatch.appendItem(database: 6, connection: 7, arguments: arguments, to: buffer)
         }

@@ -118,7 +118,7 @@ final class TestMachine {
             }
         }
         let segment = ByteBuffer()
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(owner), incarnation: Incarnation(incarnation), first: first, count: items.count, byteCount: body.count,
             to: segment)
         segment.append(body.view)

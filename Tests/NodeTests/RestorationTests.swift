@@ -209,13 +209,13 @@ import Testing
             item.append(variable: UInt64(words.count))
             for word in words { item.append(variable: UInt64(word.count)) }
             for word in words { item.append(word) }
-            CommandBatch.appendSegmentHeader(
+            CommandBatch.appendBatchHeader(
                 owner: NodeID(1), incarnation: Incarnation(1), first: first, count: 1, byteCount: item.count, to: payload)
             payload.append(item.view)
             #expect(CommandBatch.validatePayload(payload.view))
             #expect(!CommandBatch.validatePayload(payload.view.slice(0, payload.count - 1)))
             machine.apply(
-                LogEntry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload.view.array),
+                Entry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload.view.array),
                 replies: .init(ByteBuffer(), version: .two, discards: true))
         }
         let size = ByteBuffer()
@@ -298,7 +298,7 @@ import Testing
             for _ in 0..<count {
                 let index = state.lastIndex.next
                 if state.logTerm(at: state.lastIndex) != term { state.termRuns.append(TermRun(first: index, term: term)) }
-                state.tail.append(LogEntry(term: term, index: index, kind: .empty, payload: []))
+                state.tail.append(Entry(term: term, index: index, kind: .empty, payload: []))
                 state.lastIndex = index
             }
             cut.parts[part].state = state

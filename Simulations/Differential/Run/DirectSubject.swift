@@ -123,7 +123,7 @@ package final class DirectSubject: Subject {
         payload.removeAll()
         CommandBatch.beginPayload(time: time, seed: UInt64(machine.appliedIndex.rawValue) &* 0x9E37_79B9 ^ salt, to: payload)
         if gathered > 0 {
-            CommandBatch.appendSegmentHeader(
+            CommandBatch.appendBatchHeader(
                 owner: NodeID(1), incarnation: Incarnation(1), first: items + 1, count: gathered, byteCount: body.count,
                 to: payload)
             payload.append(body.view)

@@ -32,7 +32,7 @@ package final class DrawnCommands {
         arguments.replace(with: words)
         CommandBatch.appendItem(database: database, connection: 1, arguments: arguments, to: item)
         commands += 1
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(1), incarnation: Incarnation(1), first: commands, count: 1, byteCount: item.count,
             to: payload)
         payload.append(item.view)
@@ -50,7 +50,7 @@ package final class DrawnCommands {
         var item = CommandBatch.LargeItem(database: 0, connection: 1, arguments: arguments)
         item.appendPiece(arguments, bytesMax: 100, to: pieces)
         CommandBatch.beginPayload(time: time, seed: random.next(), to: payload)
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(2), incarnation: Incarnation(UInt64(log.count) + 1), first: 1, count: 1, byteCount: pieces.count,
             to: payload)
         payload.append(pieces.view)

@@ -166,7 +166,9 @@ struct Selector: Sendable {
         }
         if let keys {
             for (index, flags) in command.guardedKeys(in: words) {
-                let (reads, writes) = (flags.contains(.access), flags.contains(.insert) || flags.contains(.update) || flags.contains(.delete))
+                let (reads, writes) = (
+                    flags.contains(.access), flags.contains(.insert) || flags.contains(.update) || flags.contains(.delete)
+                )
                 let isAllowed = keys.contains { key in
                     (key.reads || !reads) && (key.writes || !writes) && key.pattern.withView { globMatch($0, words[index]) }
                 }

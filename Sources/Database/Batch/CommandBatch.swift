@@ -5,7 +5,7 @@ import RESP
 /// nor protocols; both are read).
 ///
 ///     header    UInt8 version | Int64 leader's wall time in µs | UInt64 leader's seed
-///     segments  to the end of the payload, each:
+///     batches  to the end of the payload, each:
 ///       header  UInt32 owner | UInt64 incarnation | UInt64 number of the first item | UInt32 items | UInt32 bytes of items
 ///       items   UInt8 protocol 3 << 7 | kind << 4 | database, varint connection, varint argument count, varint length of each
 ///               argument, then the arguments' bytes
@@ -14,14 +14,14 @@ import RESP
 ///
 /// A large command is several items, one behind the other: the pieces of what its one item would be (`CommandBatch+Pieces`).
 ///
-/// A segment holds proposals of one node's run in its numbering; a node makes them, the leader puts them behind one
+/// A batch holds proposals of one node's run in its numbering; a node makes them, the leader puts them behind one
 /// header. A format that goes into logs: a change needs a new version, and the old one stays readable.
 package enum CommandBatch {
     package static let version: UInt8 = 3
-    /// Bytes before the first segment.
+    /// Bytes before the first batch.
     package static let payloadHeaderBytes = 17
-    /// Bytes before a segment's items.
-    package static let segmentHeaderBytes = 28
+    /// Bytes before a batch's items.
+    package static let batchHeaderBytes = 28
     /// Arguments of one item.
     package static let argumentsMax = 1 << 20
 
@@ -58,16 +58,16 @@ package enum CommandBatch {
         buffer.append(integer: seed)
     }
 
-    /// Appends the header of a segment whose items follow.
+    /// Appends the header of a batch whose items follow.
     ///
     /// - Parameters:
     ///   - first: number of the first item; the others follow it without gaps.
     ///   - count: items.
     ///   - byteCount: bytes of all items.
-    package static func appendSegmentHeader(
+    package static func appendBatchHeader(
         owner: NodeID, incarnation: Incarnation, first: UInt64, count: Int, byteCount: Int, to buffer: ByteBuffer
     ) {
-        check(count >= 0 && count <= UInt32.max && byteCount >= 0 && byteCount <= UInt32.max, "a segment is within its format")
+        check(count >= 0 && count <= UInt32.max && byteCount >= 0 && byteCount <= UInt32.max, "a batch is within its format")
         buffer.append(integer: owner.rawValue)
         buffer.append(integer: incarnation.rawValue)
         buffer.append(integer: first)
@@ -122,8 +122,8 @@ package enum CommandBatch {
         return (WallTime(microseconds: time), seed)
     }
 
-    /// The header of a segment.
-    package struct SegmentHeader: Equatable, Sendable {
+    /// The header of a batch.
+    package struct BatchHeader: Equatable, Sendable {
         package var owner: NodeID
         package var incarnation: Incarnation
         package var first: UInt64
@@ -131,15 +131,15 @@ package enum CommandBatch {
         package var byteCount: Int
     }
 
-    /// Reads a segment's header; nil when it does not fit, or names items beyond the bytes that are there.
-    package static func segmentHeader(_ reader: inout ByteReader) -> SegmentHeader? {
+    /// Reads a batch's header; nil when it does not fit, or names items beyond the bytes that are there.
+    package static func batchHeader(_ reader: inout ByteReader) -> BatchHeader? {
         guard let owner = reader.integer(UInt32.self), let incarnation = reader.integer(UInt64.self),
             let first = reader.integer(UInt64.self), let count = reader.integer(UInt32.self),
             let byteCount = reader.integer(UInt32.self)
         else { return nil }
         if Int(byteCount) > reader.remaining || count > byteCount || owner == 0 { return nil }
         if first == 0 || first.addingReportingOverflow(UInt64(count)).overflow { return nil }
-        return SegmentHeader(
+        return BatchHeader(
             owner: NodeID(owner), incarnation: Incarnation(incarnation), first: first, count: Int(count),
             byteCount: Int(byteCount))
     }
@@ -207,15 +207,15 @@ package enum CommandBatch {
         return (Int(first & 0xF), key)
     }
 
-    /// Whether a segment that came from another node, header and items and nothing else, is well-formed. A leader proposes no
+    /// Whether a batch that came from another node, header and items and nothing else, is well-formed. A leader proposes no
     /// other: an entry that can't be decoded would stop every node.
-    package static func validateSegment(_ segment: ByteView) -> Bool {
-        var reader = ByteReader(segment)
-        guard let header = segmentHeader(&reader), header.byteCount == reader.remaining else { return false }
+    package static func validateBatch(_ batch: ByteView) -> Bool {
+        var reader = ByteReader(batch)
+        guard let header = batchHeader(&reader), header.byteCount == reader.remaining else { return false }
         let arguments = Arguments()
         for _ in 0..<header.count {
-            arguments.removeAll(over: segment)
-            if item(&reader, end: segment.count, arguments: arguments) == nil { return false }
+            arguments.removeAll(over: batch)
+            if item(&reader, end: batch.count, arguments: arguments) == nil { return false }
         }
         return reader.remaining == 0
     }
@@ -227,9 +227,9 @@ package enum CommandBatch {
         reader.offset = payloadHeaderBytes
         while reader.remaining > 0 {
             let start = reader.offset
-            guard let segment = segmentHeader(&reader) else { return false }
-            let count = reader.offset - start + segment.byteCount
-            if !validateSegment(payload.slice(start, count)) { return false }
+            guard let batch = batchHeader(&reader) else { return false }
+            let count = reader.offset - start + batch.byteCount
+            if !validateBatch(payload.slice(start, count)) { return false }
             reader.offset = start + count
         }
         return true

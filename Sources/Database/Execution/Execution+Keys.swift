@@ -71,7 +71,7 @@ extension Execution {
     }
 
     /// Seconds since this node last used a key.
-    func idleSeconds(_ entry: Entry) -> Int64 {
+    func idleSeconds(_ entry: StoredKey) -> Int64 {
         let now = UInt32(truncatingIfNeeded: observedTime.microseconds / 1_000_000)
         return Int64((now &- entry.accessSeconds) & 0xFF_FFFF)
     }

@@ -207,7 +207,7 @@ package final class Execution {
 
     /// The entry of a key that is read. Nil when the key is absent or expired. Counts a hit or a miss.
     @inline(__always)
-    package func lookupRead(_ key: ByteView) -> Entry? {
+    package func lookupRead(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }), isAlive(entry) else {
             statistics.misses &+= 1
             notify(.missed, "keymiss", key)
@@ -219,10 +219,10 @@ package final class Execution {
     }
 
     /// Notes that a key is used, whoever asks (TOUCH).
-    func noteUse(_ entry: Entry) { entry.accessSeconds = accessSeconds }
+    func noteUse(_ entry: StoredKey) { entry.accessSeconds = accessSeconds }
 
     /// As `lookupRead(_:)`, without noting the access (EXISTS, TYPE, TTL, …).
-    package func lookupUntouched(_ key: ByteView) -> Entry? {
+    package func lookupUntouched(_ key: ByteView) -> StoredKey? {
         guard let entry = peek(key) else {
             statistics.misses &+= 1
             notify(.missed, "keymiss", key)
@@ -233,14 +233,14 @@ package final class Execution {
     }
 
     /// The entry of a key, without counting and without noting the access (OBJECT, MEMORY, …).
-    package func peek(_ key: ByteView) -> Entry? {
+    package func peek(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }), isAlive(entry) else { return nil }
         return entry
     }
 
     /// The entry of a key that is about to be changed. An expired key is removed.
     @inline(__always)
-    package func lookupWrite(_ key: ByteView) -> Entry? {
+    package func lookupWrite(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }) else { return nil }
         if !entry.mayExpire || isStillAlive(entry) { return entry }
         removeDue(key, in: keyspace)
@@ -248,7 +248,7 @@ package final class Execution {
     }
 
     /// As `lookupWrite(_:)`, in another database.
-    package func lookupWrite(_ key: ByteView, in keyspace: Keyspace) -> Entry? {
+    package func lookupWrite(_ key: ByteView, in keyspace: Keyspace) -> StoredKey? {
         guard let entry = keyspace.find(key) else { return nil }
         if isAlive(entry) { return entry }
         removeDue(key, in: keyspace)
@@ -256,7 +256,7 @@ package final class Execution {
     }
 
     /// The entry of a key that a command only reads, also where it stores its result elsewhere and so is carried out in the log.
-    func lookupSource(_ key: ByteView) -> Entry? {
+    func lookupSource(_ key: ByteView) -> StoredKey? {
         if isRead { return lookupRead(key) }
         if let entry = lookupWrite(key) { return entry }
         notify(.missed, "keymiss", key)
@@ -274,9 +274,9 @@ package final class Execution {
 
     /// Whether an entry's deadline is still to come.
     @inline(__always)
-    package func isAlive(_ entry: Entry) -> Bool { !entry.mayExpire || isStillAlive(entry) }
+    package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
-    private func isStillAlive(_ entry: Entry) -> Bool {
+    private func isStillAlive(_ entry: StoredKey) -> Bool {
         if let deadline = entry.deadline, deadline <= now.milliseconds { return false }
         if !entry.hasFieldDeadlines { return true }
         // From here on the hash shows what is left of it by now.
@@ -508,7 +508,7 @@ package final class Execution {
     ///   - entry: what `lookupWrite` found, where nothing was changed since.
     ///   - isChange: false where the string will be as it was, in another form.
     func mutableString(
-        _ key: ByteView, entry: Entry?, byteCount: Int, isChange: Bool = true
+        _ key: ByteView, entry: StoredKey?, byteCount: Int, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
         if isChange || clusterVersion < .second { noteChange(key) }
         if entry == nil { notify(.new, "new", key) }
@@ -564,7 +564,7 @@ package final class Execution {
 
     /// The bytes of a string entry. An integer's text is made in a scratch buffer: valid until the next call of this
     /// function, or the next change.
-    package func text(of entry: Entry) -> ByteView {
+    package func text(of entry: StoredKey) -> ByteView {
         guard let integer = entry.integer else { return entry.bytes }
         scratch.removeAll()
         scratch.append(decimal: integer)
@@ -573,7 +573,7 @@ package final class Execution {
 
     /// Replies a string entry as a bulk string.
     @inline(__always)
-    package func replyString(_ entry: Entry) {
+    package func replyString(_ entry: StoredKey) {
         if let integer = entry.integer { reply.bulk(decimal: integer) } else { reply.bulk(entry.bytes) }
     }
 }

@@ -17,13 +17,13 @@ package struct FormSurvey {
         if !machine.pieces.partials.isEmpty { forms.insert(.commandInPieces) }
         if machine.execution.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
         for (number, keyspace) in machine.execution.databases.enumerated() where keyspace.count > 0 {
-            keyspace.forEachSegment { segment in
-                for index in 0..<Segment.slots { if let entry = segment.entry(at: index) { note(entry, in: number) } }
+            keyspace.forEachSubtable { subtable in
+                for index in 0..<Subtable.slots { if let entry = subtable.entry(at: index) { note(entry, in: number) } }
             }
         }
     }
 
-    private mutating func note(_ entry: Entry, in database: Int) {
+    private mutating func note(_ entry: StoredKey, in database: Int) {
         var shape = Digest(entry.key, seed: UInt64(database))
         shape.append(Digest(ByteView(entry.encodingName), seed: 0))
         if entry.hasDeadline { forms.insert(.keyWithDeadline) }
@@ -31,7 +31,7 @@ package struct FormSurvey {
         layout.add(shape)
     }
 
-    private mutating func note(string entry: Entry) {
+    private mutating func note(string entry: StoredKey) {
         if entry.integer != nil { return forms.insert(.integerString) }
         let bytes = entry.bytes
         forms.insert(

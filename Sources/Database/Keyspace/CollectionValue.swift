@@ -10,7 +10,7 @@ package class CollectionValue {
     /// Bytes that the keyspace has counted for this value; kept by `Keyspace` alone.
     @exclusivity(unchecked) final var accountedBytes = 0
     /// The entry whose value this is; nil outside of the keyspace. Kept by `Keyspace` alone.
-    @exclusivity(unchecked) final var entry: Entry?
+    @exclusivity(unchecked) final var entry: StoredKey?
     /// Whether `OpenValues` has it on its list, and with it the reference that is the entry's otherwise.
     @exclusivity(unchecked) final var isOpen = false
 

@@ -10,7 +10,7 @@ final class ExpiryHeap {
     struct Element {
         var deadline: Int64
         var hash: UInt64
-        var entry: Entry
+        var entry: StoredKey
     }
 
     /// The elements, in pages so that growing copies none of them.
@@ -58,7 +58,7 @@ final class ExpiryHeap {
     }
 
     /// Adds an entry that has its deadline set.
-    func insert(_ entry: Entry, hash: UInt64) {
+    func insert(_ entry: StoredKey, hash: UInt64) {
         let deadline = entry.deadlineField
         deadlineSum &+= deadline
         append(Element(deadline: deadline, hash: hash, entry: entry))
@@ -67,7 +67,7 @@ final class ExpiryHeap {
     }
 
     /// Takes an entry out.
-    func remove(_ entry: Entry) {
+    func remove(_ entry: StoredKey) {
         let index = position(of: entry)
         deadlineSum &-= self[index].deadline
         entry.heapIndex = -1
@@ -80,7 +80,7 @@ final class ExpiryHeap {
     }
 
     /// Follows a deadline that was changed in the entry.
-    func deadlineChanged(_ entry: Entry) {
+    func deadlineChanged(_ entry: StoredKey) {
         let index = position(of: entry)
         deadlineSum &+= entry.deadlineField &- self[index].deadline
         self[index].deadline = entry.deadlineField
@@ -89,7 +89,7 @@ final class ExpiryHeap {
     }
 
     /// Follows an entry that was moved to another allocation (same key, same deadline).
-    func moved(to entry: Entry) {
+    func moved(to entry: StoredKey) {
         let index = entry.heapIndex
         check(index >= 0 && index < count, "an entry with a deadline has a place in the heap")
         check(self[index].deadline == entry.deadlineField, "the heap knows the deadline of its entries")
@@ -111,7 +111,7 @@ final class ExpiryHeap {
         return due
     }
 
-    private func position(of entry: Entry) -> Int {
+    private func position(of entry: StoredKey) -> Int {
         let index = entry.heapIndex
         check(index >= 0 && index < count, "an entry with a deadline has a place in the heap")
         check(self[index].entry.pointer == entry.pointer, "an entry's place in the heap holds that entry")

@@ -28,14 +28,14 @@ final class Graveyard {
     /// Whether nothing is left to free.
     var isEmpty: Bool { tables.isEmpty && collections.isEmpty }
 
-    /// Takes over a directory with all its segments and entries.
+    /// Takes over a directory with all its subtables and entries.
     func bury(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int) {
         tables.append(Table(directory: directory, depth: depth, bytes: bytes))
         pendingBytes += bytes
     }
 
     /// Takes over what is long to free of an entry that is about to be freed. A bare page is one allocation.
-    func bury(collectionOf entry: Entry) {
+    func bury(collectionOf entry: StoredKey) {
         if !entry.isString, entry.barePage == nil { bury(entry.collection) }
     }
 
@@ -54,7 +54,7 @@ final class Graveyard {
             let last = tables.count - 1
             while budget > 0, tables[last].next < 1 << tables[last].depth {
                 let word = tables[last].directory[tables[last].next]
-                budget -= 1 + freeSegment(Keyspace.segment(word))
+                budget -= 1 + freeSubtable(Keyspace.subtable(word))
                 tables[last].next += 1 << (tables[last].depth - Int(word >> 48))
             }
             if tables[last].next == 1 << tables[last].depth {
@@ -65,19 +65,19 @@ final class Graveyard {
         }
     }
 
-    private func freeSegment(_ segment: Segment) -> Int {
-        let count = segment.count
-        for index in 0..<Segment.slots {
-            guard let entry = segment.entry(at: index) else { continue }
+    private func freeSubtable(_ subtable: Subtable) -> Int {
+        let count = subtable.count
+        for index in 0..<Subtable.slots {
+            guard let entry = subtable.entry(at: index) else { continue }
             bury(collectionOf: entry)
             Graveyard.free(entry)
         }
-        segment.pointer.deallocate()
+        subtable.pointer.deallocate()
         return count
     }
 
     /// Frees one entry and lets go of its collection.
-    static func free(_ entry: Entry) {
+    static func free(_ entry: StoredKey) {
         if !entry.isString {
             if let page = entry.barePage {
                 page.release()

@@ -30,7 +30,7 @@ extension Keyspace {
     }
 
     /// Follows the soonest deadline of a hash's fields, which may have been its first or its last one.
-    func fieldDeadlinesChanged(_ entry: Entry) {
+    func fieldDeadlinesChanged(_ entry: StoredKey) {
         check(entry.type == .hash, "only hashes have fields")
         let hash = unsafeDowncast(open(entry), to: HashValue.self)
         guard let soonest = hash.soonestFieldDeadline else {
@@ -47,7 +47,7 @@ extension Keyspace {
     }
 
     /// Takes an entry that is about to go, or to get another value, out of the order.
-    func forgetFieldDeadlines(_ entry: Entry) {
+    func forgetFieldDeadlines(_ entry: StoredKey) {
         check(entry.hasFieldDeadlines, "only a hash with deadlines is in their order")
         let removed = fieldDeadlines?.remove(entry.key, seed: seed) ?? false
         check(removed, "a hash with deadlines is in their order")
@@ -56,9 +56,9 @@ extension Keyspace {
     /// Checks the order against the entries; for tests.
     func checkFieldDeadlines() {
         var hashes = 0
-        forEachSegment { segment in
-            for index in 0..<Segment.slots {
-                guard let entry = segment.entry(at: index) else { continue }
+        forEachSubtable { subtable in
+            for index in 0..<Subtable.slots {
+                guard let entry = subtable.entry(at: index) else { continue }
                 let soonest =
                     entry.type == .hash ? unsafeDowncast(entry.collection, to: HashValue.self).soonestFieldDeadline : nil
                 check(entry.hasFieldDeadlines == (soonest != nil), "an entry knows whether its fields have deadlines")

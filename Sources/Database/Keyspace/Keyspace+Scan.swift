@@ -12,40 +12,40 @@ extension Keyspace {
     /// Calls `body` with entries from position `cursor` on, in order of hash and key, until about `count` were seen.
     ///
     /// - Returns: the cursor to go on with, or 0 at the end.
-    func scan(from cursor: UInt64, count: Int, _ body: (Entry) -> Void) -> UInt64 {
+    func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
         if cursor >= Keyspace.positionEnd { return 0 }
         var position = cursor
         var seen = 0
         // As Redis: a sparse table ends a step too, after ten times as many places.
-        var segmentsLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
-        while segmentsLeft > 0 {
+        var subtablesLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
+        while subtablesLeft > 0 {
             let place = directoryDepth == 0 ? 0 : Int(position >> UInt64(48 - directoryDepth))
-            let segment = Keyspace.segment(directory[place])
-            if let next = scan(segment, from: position, limit: count, &seen, body) { return next % Keyspace.positionEnd }
-            segmentsLeft -= 1
-            let span: UInt64 = 1 << UInt64(48 - segment.depth)
+            let subtable = Keyspace.subtable(directory[place])
+            if let next = scan(subtable, from: position, limit: count, &seen, body) { return next % Keyspace.positionEnd }
+            subtablesLeft -= 1
+            let span: UInt64 = 1 << UInt64(48 - subtable.depth)
             position = (position / span + 1) * span
             if position >= Keyspace.positionEnd { return 0 }
         }
         return position
     }
 
-    /// Walks through one segment; the next position when `seen` has reached the limit, nil at the segment's end.
+    /// Walks through one subtable; the next position when `seen` has reached the limit, nil at the subtable's end.
     private func scan(
-        _ segment: Segment, from position: UInt64, limit: Int, _ seen: inout Int, _ body: (Entry) -> Void
+        _ subtable: Subtable, from position: UInt64, limit: Int, _ seen: inout Int, _ body: (StoredKey) -> Void
     ) -> UInt64? {
-        if segment.count == 0 { return nil }
-        var slot = Segment.home(Segment.tag(position << 16, depth: segment.depth))
-        while slot < Segment.slots {
-            guard let entry = segment.entry(at: slot) else {
+        if subtable.count == 0 { return nil }
+        var slot = Subtable.home(Subtable.tag(position << 16, depth: subtable.depth))
+        while slot < Subtable.slots {
+            guard let entry = subtable.entry(at: slot) else {
                 slot += 1
                 continue
             }
-            let tag = segment.tag(at: slot)
+            let tag = subtable.tag(at: slot)
             slot += 1
             var last = hashOf(entry.key)
-            if slot < Segment.slots, segment.entry(at: slot) != nil, segment.tag(at: slot) == tag {
-                last = scanTied(segment, &slot, tag, position, first: (last, entry), limit: limit, &seen, body)
+            if slot < Subtable.slots, subtable.entry(at: slot) != nil, subtable.tag(at: slot) == tag {
+                last = scanTied(subtable, &slot, tag, position, first: (last, entry), limit: limit, &seen, body)
                 if Keyspace.position(last) < position { continue }
             } else {
                 if Keyspace.position(last) < position { continue }
@@ -61,11 +61,11 @@ extension Keyspace {
     /// the last one shown, or a smaller one than the position when none was.
     @inline(never)
     private func scanTied(
-        _ segment: Segment, _ slot: inout Int, _ tag: UInt64, _ position: UInt64, first: (UInt64, Entry), limit: Int,
-        _ seen: inout Int, _ body: (Entry) -> Void
+        _ subtable: Subtable, _ slot: inout Int, _ tag: UInt64, _ position: UInt64, first: (UInt64, StoredKey), limit: Int,
+        _ seen: inout Int, _ body: (StoredKey) -> Void
     ) -> UInt64 {
-        var tied: [(hash: UInt64, entry: Entry)] = [(first.0, first.1)]
-        while slot < Segment.slots, let entry = segment.entry(at: slot), segment.tag(at: slot) == tag {
+        var tied: [(hash: UInt64, entry: StoredKey)] = [(first.0, first.1)]
+        while slot < Subtable.slots, let entry = subtable.entry(at: slot), subtable.tag(at: slot) == tag {
             tied.append((hashOf(entry.key), entry))
             slot += 1
         }
@@ -84,12 +84,12 @@ extension Keyspace {
 
     /// One of the keys, chosen by `random`, that `isAlive` accepts; nil when there is none among many tries. Does not depend
     /// on the layout. Nearly even: a random position, then one of the keys that follow it.
-    func randomEntry(_ random: inout RandomGenerator, isAlive: (Entry) -> Bool) -> Entry? {
+    func randomEntry(_ random: inout RandomGenerator, isAlive: (StoredKey) -> Bool) -> StoredKey? {
         if count == 0 { return nil }
         for _ in 0..<100 {
             var cursor = random.next() >> 16
             var left = random.index(below: min(count, Keyspace.randomCandidates))
-            var chosen: Entry?
+            var chosen: StoredKey?
             // A second time around where the end comes first.
             for _ in 0..<2 where left >= 0 {
                 repeat {
@@ -103,7 +103,7 @@ extension Keyspace {
             check(left < 0, "there are as many keys as are passed over")
             if let chosen, isAlive(chosen) { return chosen }
         }
-        var alive: Entry?
+        var alive: StoredKey?
         var cursor: UInt64 = 0
         repeat {
             cursor = scan(from: cursor, count: 64) { if alive == nil, isAlive($0) { alive = $0 } }

@@ -3,25 +3,25 @@ import Base
 // Growth and shrinking of the table.
 extension Keyspace {
     /// Adds an entry whose key is not there yet.
-    func insert(_ entry: Entry, hash: UInt64) {
+    func insert(_ entry: StoredKey, hash: UInt64) {
         place(entry, hash: hash)
         count += 1
-        entryBytes += Entry.allocatedBytes(entry.byteCount)
+        entryBytes += StoredKey.allocatedBytes(entry.byteCount)
         if entry.hasDeadline { heap.insert(entry, hash: hash) }
     }
 
     /// Takes the entry in `slot` out of table and heap; the caller owns it then.
-    func detach(_ location: Location, slot: Int, hash: UInt64) -> Entry {
-        guard let entry = location.segment.entry(at: slot) else {
+    func detach(_ location: Location, slot: Int, hash: UInt64) -> StoredKey {
+        guard let entry = location.subtable.entry(at: slot) else {
             check(false, "only a filled slot is emptied")
-            return Entry.allocate(key: .empty, type: .string, flags: [], capacity: 0, accessSeconds: 0)
+            return StoredKey.allocate(key: .empty, type: .string, flags: [], capacity: 0, accessSeconds: 0)
         }
         check(count > 0, "a keyspace with an entry counts it")
         if entry.hasDeadline { heap.remove(entry) }
         if entry.hasFieldDeadlines { forgetFieldDeadlines(entry) }
-        location.segment.remove(at: slot)
+        location.subtable.remove(at: slot)
         count -= 1
-        entryBytes -= Entry.allocatedBytes(entry.byteCount)
+        entryBytes -= StoredKey.allocatedBytes(entry.byteCount)
         if !entry.isString { forgetBytes(of: entry) }
         mergeIfSparse(hash)
         return entry
@@ -35,13 +35,13 @@ extension Keyspace {
     }
 
     /// Takes the memory of an entry's collection off the account.
-    func forgetBytes(of entry: Entry) {
+    func forgetBytes(of entry: StoredKey) {
         entryBytes -= entry.collectionBytes
         if entry.barePage == nil { entry.collection.accountedBytes = 0 }
     }
 
     /// Puts the memory of the collection of an entry that came from elsewhere on the account.
-    func accountMoved(_ entry: Entry) {
+    func accountMoved(_ entry: StoredKey) {
         if let page = entry.barePage {
             entryBytes += allocatedBytes(page.capacity)
         } else {
@@ -51,23 +51,23 @@ extension Keyspace {
 
     // MARK: splitting
 
-    /// Splits the segment that `hash` leads to into two of one bit more.
+    /// Splits the subtable that `hash` leads to into two of one bit more.
     @inline(never)
     private func split(at hash: UInt64) {
-        let old = locate(hash).segment
+        let old = locate(hash).subtable
         let depth = old.depth
         check(depth < Keyspace.depthMax, "keys' hashes differ in their first bits")
         if depth == directoryDepth { doubleDirectory() }
-        let halves = [Segment.allocate(depth: depth + 1), Segment.allocate(depth: depth + 1)]
+        let halves = [Subtable.allocate(depth: depth + 1), Subtable.allocate(depth: depth + 1)]
         let span = 1 << (directoryDepth - depth)
         let first = firstPlace(of: hash, depth: depth)
         for place in 0..<span {
             directory[first + place] = Keyspace.word(halves[place < span / 2 ? 0 : 1], depth: depth + 1)
         }
-        segmentsOfDepth[depth] -= 1
-        segmentsOfDepth[depth + 1] += 2
+        subtablesOfDepth[depth] -= 1
+        subtablesOfDepth[depth + 1] += 2
         var moved = 0
-        for index in 0..<Segment.slots {
+        for index in 0..<Subtable.slots {
             guard let entry = old.entry(at: index) else { continue }
             place(entry, hash: hashOf(entry.key))
             moved += 1
@@ -76,17 +76,17 @@ extension Keyspace {
         old.pointer.deallocate()
     }
 
-    /// Puts an entry into the segment of its hash. Hashes may lie so close together that half of a segment does not fit into one either: where keys went in
+    /// Puts an entry into the subtable of its hash. Hashes may lie so close together that half of a subtable does not fit into one either: where keys went in
     /// the order of their hashes (by SCAN, or because they ran out together), all that are left are at one end.
-    private func place(_ entry: Entry, hash: UInt64) {
+    private func place(_ entry: StoredKey, hash: UInt64) {
         while true {
             let location = locate(hash)
-            if location.segment.count < Segment.entriesMax, location.segment.insert(entry, tag: location.tag) { return }
+            if location.subtable.count < Subtable.entriesMax, location.subtable.insert(entry, tag: location.tag) { return }
             split(at: hash)
         }
     }
 
-    /// The first place of the directory that leads to the segment of `depth` bits with the prefix of `hash`.
+    /// The first place of the directory that leads to the subtable of `depth` bits with the prefix of `hash`.
     private func firstPlace(of hash: UInt64, depth: Int) -> Int {
         depth == 0 ? 0 : Int(hash >> UInt64(64 - depth)) << (directoryDepth - depth)
     }
@@ -105,48 +105,48 @@ extension Keyspace {
 
     // MARK: merging
 
-    /// Joins the segment that `hash` leads to with its other half when both are nearly empty.
+    /// Joins the subtable that `hash` leads to with its other half when both are nearly empty.
     @inline(__always)
     private func mergeIfSparse(_ hash: UInt64) {
-        let segment = locate(hash).segment
-        if segment.count <= Segment.mergedEntriesMax / 2, segment.depth > 0 { merge(at: hash) }
+        let subtable = locate(hash).subtable
+        if subtable.count <= Subtable.mergedEntriesMax / 2, subtable.depth > 0 { merge(at: hash) }
     }
 
     @inline(never)
     private func merge(at hash: UInt64) {
-        let segment = locate(hash).segment
-        let depth = segment.depth
+        let subtable = locate(hash).subtable
+        let depth = subtable.depth
         let span = 1 << (directoryDepth - depth)
         let first = firstPlace(of: hash, depth: depth)
-        let buddy = Keyspace.segment(directory[first ^ span])
-        if buddy.depth != depth || segment.count + buddy.count > Segment.mergedEntriesMax { return }
-        let joined = Segment.allocate(depth: depth - 1)
-        for part in [segment, buddy] {
-            for index in 0..<Segment.slots {
+        let buddy = Keyspace.subtable(directory[first ^ span])
+        if buddy.depth != depth || subtable.count + buddy.count > Subtable.mergedEntriesMax { return }
+        let joined = Subtable.allocate(depth: depth - 1)
+        for part in [subtable, buddy] {
+            for index in 0..<Subtable.slots {
                 guard let entry = part.entry(at: index) else { continue }
-                let moved = joined.insert(entry, tag: Segment.tag(hashOf(entry.key), depth: depth - 1))
-                // Cannot be but for a hash that clusters; two sparse halves are as good as one segment.
+                let moved = joined.insert(entry, tag: Subtable.tag(hashOf(entry.key), depth: depth - 1))
+                // Cannot be but for a hash that clusters; two sparse halves are as good as one subtable.
                 if !moved {
                     joined.pointer.deallocate()
                     return
                 }
             }
         }
-        check(joined.count == segment.count + buddy.count, "merging loses no entry")
+        check(joined.count == subtable.count + buddy.count, "merging loses no entry")
         let start = min(first, first ^ span)
         for place in start..<start + span * 2 { directory[place] = Keyspace.word(joined, depth: depth - 1) }
-        segment.pointer.deallocate()
+        subtable.pointer.deallocate()
         buddy.pointer.deallocate()
-        segmentsOfDepth[depth] -= 2
-        segmentsOfDepth[depth - 1] += 1
-        while directoryDepth > 0, segmentsOfDepth[directoryDepth] == 0 { halveDirectory() }
+        subtablesOfDepth[depth] -= 2
+        subtablesOfDepth[depth - 1] += 1
+        while directoryDepth > 0, subtablesOfDepth[directoryDepth] == 0 { halveDirectory() }
     }
 
     private func halveDirectory() {
         let places = 1 << (directoryDepth - 1)
         let smaller = UnsafeMutablePointer<UInt64>.allocate(capacity: places)
         for index in 0..<places {
-            check(directory[index * 2] == directory[index * 2 + 1], "no segment needs the directory's last bit")
+            check(directory[index * 2] == directory[index * 2 + 1], "no subtable needs the directory's last bit")
             smaller[index] = directory[index * 2]
         }
         directory.deallocate()
@@ -161,9 +161,9 @@ extension Keyspace {
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, graveyard: graveyard)
         if recordedVersion > 0 { records.takeOver(dropped, of: self) }
         directory = .allocate(capacity: 1)
-        directory[0] = Keyspace.word(Segment.allocate(depth: 0), depth: 0)
-        for depth in 0..<segmentsOfDepth.count { segmentsOfDepth[depth] = 0 }
-        segmentsOfDepth[0] = 1
+        directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
+        for depth in 0..<subtablesOfDepth.count { subtablesOfDepth[depth] = 0 }
+        subtablesOfDepth[0] = 1
         directoryDepth = 0
         count = 0
         entryBytes = 0
@@ -177,30 +177,30 @@ extension Keyspace {
         var entries = 0
         var deadlines = 0
         var bytes = 0
-        var depths = [Int](repeating: 0, count: segmentsOfDepth.count)
-        forEachSegment { segment in
-            depths[segment.depth] += 1
-            var inSegment = 0
+        var depths = [Int](repeating: 0, count: subtablesOfDepth.count)
+        forEachSubtable { subtable in
+            depths[subtable.depth] += 1
+            var inSubtable = 0
             var lastTag: UInt64 = 0
-            for index in 0..<Segment.slots {
-                guard let entry = segment.entry(at: index) else { continue }
-                let tag = segment.tag(at: index)
-                inSegment += 1
-                check(tag >= lastTag, "a segment is sorted by tag")
+            for index in 0..<Subtable.slots {
+                guard let entry = subtable.entry(at: index) else { continue }
+                let tag = subtable.tag(at: index)
+                inSubtable += 1
+                check(tag >= lastTag, "a subtable is sorted by tag")
                 lastTag = tag
-                check(tag == Segment.tag(hashOf(entry.key), depth: segment.depth), "a slot's tag is its key's")
-                for between in Segment.home(tag)..<max(index, Segment.home(tag)) {
-                    check(segment.entry(at: between) != nil, "no gap lies between a slot and its home")
+                check(tag == Subtable.tag(hashOf(entry.key), depth: subtable.depth), "a slot's tag is its key's")
+                for between in Subtable.home(tag)..<max(index, Subtable.home(tag)) {
+                    check(subtable.entry(at: between) != nil, "no gap lies between a slot and its home")
                 }
                 if entry.hasDeadline { deadlines += 1 }
-                bytes += Entry.allocatedBytes(entry.byteCount)
+                bytes += StoredKey.allocatedBytes(entry.byteCount)
                 if !entry.isString { bytes += entry.collectionBytes }
             }
-            check(inSegment == segment.count, "a segment counts its entries")
-            entries += inSegment
+            check(inSubtable == subtable.count, "a subtable counts its entries")
+            entries += inSubtable
         }
         check(entries == count && deadlines == heap.count, "the keyspace counts its keys and deadlines")
-        check(depths == segmentsOfDepth, "the keyspace counts its segments")
+        check(depths == subtablesOfDepth, "the keyspace counts its subtables")
         check(bytes == entryBytes, "the keyspace accounts for its memory")
         heap.checkInvariants()
         checkFieldDeadlines()

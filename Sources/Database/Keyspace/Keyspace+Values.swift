@@ -38,8 +38,8 @@ extension Keyspace {
         }
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        let old = slot < 0 ? nil : location.segment.entry(at: slot)
+        let slot = location.subtable.find(key, tag: location.tag)
+        let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newDeadline = resolve(deadline, old)
         let isHeld = preserve(old)
         if let old, !isHeld, old.isString, !old.flags.contains(.integer), old.hasDeadline == (newDeadline != nil),
@@ -52,14 +52,14 @@ extension Keyspace {
             stampEntry(old, stamp)
             return
         }
-        var flags: Entry.Flags = form == .raw ? [.raw] : []
+        var flags: StoredKey.Flags = form == .raw ? [.raw] : []
         if newDeadline != nil { flags.insert(.hasDeadline) }
-        let fixed = key.count + Entry.headerBytes + (newDeadline != nil ? Entry.deadlineBytes : 0)
-        let entry = Entry.allocate(
-            key: key, type: .string, flags: flags, capacity: Entry.capacity(for: value.count, fixed: fixed),
+        let fixed = key.count + StoredKey.headerBytes + (newDeadline != nil ? StoredKey.deadlineBytes : 0)
+        let entry = StoredKey.allocate(
+            key: key, type: .string, flags: flags, capacity: StoredKey.capacity(for: value.count, fixed: fixed),
             accessSeconds: stamp.accessSeconds)
         entry.lengthField = value.count
-        entry.capacityField = Entry.capacity(for: value.count, fixed: fixed)
+        entry.capacityField = StoredKey.capacity(for: value.count, fixed: fixed)
         entry.bytesStart.copyMemory(from: value.start, byteCount: value.count)
         place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
     }
@@ -71,14 +71,14 @@ extension Keyspace {
     ) {
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        let capacity = Entry.capacity(for: byteCount, fixed: key.count + Entry.headerBytes)
-        let entry = Entry.allocate(
+        let slot = location.subtable.find(key, tag: location.tag)
+        let capacity = StoredKey.capacity(for: byteCount, fixed: key.count + StoredKey.headerBytes)
+        let entry = StoredKey.allocate(
             key: key, type: .string, flags: [.raw], capacity: capacity, accessSeconds: stamp.accessSeconds)
         entry.lengthField = byteCount
         entry.capacityField = capacity
         fill(UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount))
-        let isHeld = preserve(slot < 0 ? nil : location.segment.entry(at: slot))
+        let isHeld = preserve(slot < 0 ? nil : location.subtable.entry(at: slot))
         place(entry, location, slot, hash, deadline: nil, stamp, isOldHeld: isHeld)
     }
 
@@ -86,8 +86,8 @@ extension Keyspace {
     func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange, stamp: ChangeStamp) {
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        let old = slot < 0 ? nil : location.segment.entry(at: slot)
+        let slot = location.subtable.find(key, tag: location.tag)
+        let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newDeadline = resolve(deadline, old)
         let isHeld = preserve(old)
         if let old, old.integer != nil, (newDeadline == nil) == (old.deadline == nil) {
@@ -96,8 +96,8 @@ extension Keyspace {
             stampEntry(old, stamp)
             return
         }
-        let flags: Entry.Flags = newDeadline == nil ? [.integer] : [.integer, .hasDeadline]
-        let entry = Entry.allocate(key: key, type: .string, flags: flags, capacity: 0, accessSeconds: stamp.accessSeconds)
+        let flags: StoredKey.Flags = newDeadline == nil ? [.integer] : [.integer, .hasDeadline]
+        let entry = StoredKey.allocate(key: key, type: .string, flags: flags, capacity: 0, accessSeconds: stamp.accessSeconds)
         entry.integerField = value
         place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
     }
@@ -107,12 +107,12 @@ extension Keyspace {
         check(value.count > 0 || value.staysEmpty, "an empty collection is not in the keyspace")
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        let old = slot < 0 ? nil : location.segment.entry(at: slot)
+        let slot = location.subtable.find(key, tag: location.tag)
+        let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newDeadline = resolve(deadline, old)
         let type = Swift.type(of: value).type
         check(type != .string, "a collection is not a string")
-        let entry = Entry.allocate(
+        let entry = StoredKey.allocate(
             key: key, type: type, flags: newDeadline == nil ? [] : [.hasDeadline], capacity: 0,
             accessSeconds: stamp.accessSeconds)
         check(value.entry == nil, "a collection is the value of one key")
@@ -126,7 +126,7 @@ extension Keyspace {
     /// As `mutableString(_:byteCount:stamp:)`, of an entry that holds a string; nil where it has no room for so many bytes, or
     /// where a record is to have the entry as it is.
     @inline(__always)
-    func mutableString(_ entry: Entry, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer? {
+    func mutableString(_ entry: StoredKey, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer? {
         check(entry.isString, "only a string's bytes are written to")
         if entry.flags.contains(.integer) || byteCount > entry.capacityField { return nil }
         if entry.version <= recordedVersion {
@@ -149,18 +149,18 @@ extension Keyspace {
     func mutableString(_ key: ByteView, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer {
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        let old = slot < 0 ? nil : location.segment.entry(at: slot)
+        let slot = location.subtable.find(key, tag: location.tag)
+        let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         check(old?.isString ?? true, "only a string's bytes are written to")
         let plain = old.flatMap { $0.integer == nil ? $0 : nil }
         if let plain, let bytes = mutableString(plain, byteCount: byteCount, stamp: stamp) { return bytes }
         let isHeld = preserve(old)
         let deadline = old?.deadline
-        let fixed = key.count + Entry.headerBytes + (deadline != nil ? Entry.deadlineBytes : 0)
+        let fixed = key.count + StoredKey.headerBytes + (deadline != nil ? StoredKey.deadlineBytes : 0)
         // A string that grew once will grow again; one that is new gets what it asks for.
         let slack = old == nil ? 0 : min(byteCount, max(1 << 20, byteCount / 4))
-        let capacity = min(Entry.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
-        let entry = Entry.allocate(
+        let capacity = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
+        let entry = StoredKey.allocate(
             key: key, type: .string, flags: deadline == nil ? [.raw] : [.raw, .hasDeadline], capacity: capacity,
             accessSeconds: stamp.accessSeconds)
         var filled = 0
@@ -182,11 +182,11 @@ extension Keyspace {
 
     /// Sets or drops the deadline of a key that is there. Returns its entry, which may have moved.
     @discardableResult
-    func setDeadline(_ key: ByteView, _ deadline: Int64?, stamp: ChangeStamp) -> Entry? {
+    func setDeadline(_ key: ByteView, _ deadline: Int64?, stamp: ChangeStamp) -> StoredKey? {
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
-        guard slot >= 0, let old = location.segment.entry(at: slot) else { return nil }
+        let slot = location.subtable.find(key, tag: location.tag)
+        guard slot >= 0, let old = location.subtable.entry(at: slot) else { return nil }
         if deadline == nil && !old.hasDeadline { return old }
         let isHeld = preserve(old)
         if deadline != nil, old.hasDeadline, !isHeld {
@@ -196,8 +196,8 @@ extension Keyspace {
         }
         let entry = reshaped(old, hasDeadline: deadline != nil)
         if old.hasDeadline { heap.remove(old) }
-        entryBytes += Entry.allocatedBytes(entry.byteCount) - Entry.allocatedBytes(old.byteCount)
-        location.segment.replace(at: slot, with: entry)
+        entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
+        location.subtable.replace(at: slot, with: entry)
         if !isHeld { old.pointer.deallocate() }
         if let deadline {
             entry.deadlineField = deadline
@@ -212,9 +212,9 @@ extension Keyspace {
     func remove(_ key: ByteView) -> Bool {
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
+        let slot = location.subtable.find(key, tag: location.tag)
         if slot < 0 { return false }
-        let isHeld = preserve(location.segment.entry(at: slot))
+        let isHeld = preserve(location.subtable.entry(at: slot))
         let entry = detach(location, slot: slot, hash: hash)
         graveyard.bury(collectionOf: entry)
         if !isHeld { Graveyard.free(entry) }
@@ -227,9 +227,9 @@ extension Keyspace {
         check(other !== self || !key.equals(destination), "a key is not moved to itself")
         let hash = hashOf(key)
         let location = locate(hash)
-        let slot = location.segment.find(key, tag: location.tag)
+        let slot = location.subtable.find(key, tag: location.tag)
         check(slot >= 0, "only a key that is there is moved")
-        let isHeld = preserve(location.segment.entry(at: slot))
+        let isHeld = preserve(location.subtable.entry(at: slot))
         let entry = detach(location, slot: slot, hash: hash)
         other.remove(destination)
         let moved = renamed(entry, to: destination)
@@ -245,7 +245,7 @@ extension Keyspace {
 
     /// Notes a change of a collection that changed itself in place, which was announced.
     @inline(__always)
-    func changed<Value: CollectionValue>(_ entry: Entry, _ collection: Value, stamp: ChangeStamp) {
+    func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
         if entry.version <= recordedVersion { records.changed(entry, in: self) }
         check(entry.isOf(collection), "only an open collection changes")
         account(collection, bytes: collection.memoryBytes)
@@ -255,11 +255,11 @@ extension Keyspace {
 
     /// The collection of an entry that holds one, to be read or changed until the command's end.
     @inline(__always)
-    func open(_ entry: Entry) -> CollectionValue { openUncounted(entry).takeUnretainedValue() }
+    func open(_ entry: StoredKey) -> CollectionValue { openUncounted(entry).takeUnretainedValue() }
 
     /// As `open(_:)`, without a reference for the caller: it lives as long as the entry does, and to the command's end.
     @inline(__always)
-    func openUncounted(_ entry: Entry) -> Unmanaged<CollectionValue> {
+    func openUncounted(_ entry: StoredKey) -> Unmanaged<CollectionValue> {
         check(!entry.isString, "only a value that is not a string is a collection")
         if let page = entry.barePage { return open.open(page, of: entry, in: self) }
         return Unmanaged<CollectionValue>.fromOpaque(entry.collectionField)
@@ -267,7 +267,7 @@ extension Keyspace {
 
     /// Notes a change of what belongs to a value without being its content, the groups of a stream: nobody who watches the
     /// key is told.
-    func changedAside(_ entry: Entry, _ value: CollectionValue, stamp: ChangeStamp) {
+    func changedAside(_ entry: StoredKey, _ value: CollectionValue, stamp: ChangeStamp) {
         check(entry.type == .stream, "only streams have something aside of their content")
         if entry.version <= recordedVersion { records.changed(entry, in: self) }
         let stream = unsafeDowncast(value, to: StreamValue.self)
@@ -280,7 +280,7 @@ extension Keyspace {
     /// Says that a collection may be changed in place until the command's end: an open record that still needs it remembers it as it
     /// is.
     @inline(__always)
-    func announce(_ entry: Entry, _ value: CollectionValue) {
+    func announce(_ entry: StoredKey, _ value: CollectionValue) {
         if entry.version <= recordedVersion { records.announce(entry, value, in: self) }
     }
 
@@ -291,14 +291,14 @@ extension Keyspace {
     /// they have taken over the allocation: then it is neither changed in place nor freed, but replaced.
     @inline(__always)
     @discardableResult
-    private func preserve(_ entry: Entry?) -> Bool {
+    private func preserve(_ entry: StoredKey?) -> Bool {
         guard let entry, entry.version <= recordedVersion else { return false }
         return records.preserve(entry, in: self)
     }
 
     // MARK: parts
 
-    private func resolve(_ change: DeadlineChange, _ old: Entry?) -> Int64? {
+    private func resolve(_ change: DeadlineChange, _ old: StoredKey?) -> Int64? {
         switch change {
         case .keep: old?.deadline
         case .none: nil
@@ -308,7 +308,7 @@ extension Keyspace {
 
     /// Gives an entry that has room for it another deadline.
     @inline(__always)
-    private func changeDeadline(_ entry: Entry, _ deadline: Int64?) {
+    private func changeDeadline(_ entry: StoredKey, _ deadline: Int64?) {
         guard let deadline, deadline != entry.deadlineField else { return }
         entry.deadlineField = deadline
         heap.deadlineChanged(entry)
@@ -316,59 +316,59 @@ extension Keyspace {
 
     /// Whether a string of `count` bytes may stay in the old allocation: it must not waste more than a third of it.
     @inline(__always)
-    private func fits(_ count: Int, _ old: Entry) -> Bool {
+    private func fits(_ count: Int, _ old: StoredKey) -> Bool {
         old.capacityField - count <= 16 || count >= old.capacityField * 2 / 3
     }
 
     @inline(__always)
-    private func stampEntry(_ entry: Entry, _ stamp: ChangeStamp) {
+    private func stampEntry(_ entry: StoredKey, _ stamp: ChangeStamp) {
         entry.version = stamp.version
         entry.accessSeconds = stamp.accessSeconds
     }
 
     /// Puts a new entry in the place of the one in `slot`, which is freed where no record holds it, or adds it when `slot` is negative.
     private func place(
-        _ entry: Entry, _ location: Location, _ slot: Int, _ hash: UInt64, deadline: Int64?, _ stamp: ChangeStamp,
+        _ entry: StoredKey, _ location: Location, _ slot: Int, _ hash: UInt64, deadline: Int64?, _ stamp: ChangeStamp,
         isOldHeld: Bool
     ) {
         check(entry.hasDeadline == (deadline != nil), "an entry has room for a deadline exactly when it has one")
         if let deadline { entry.deadlineField = deadline }
         stampEntry(entry, stamp)
-        guard slot >= 0, let old = location.segment.entry(at: slot) else {
+        guard slot >= 0, let old = location.subtable.entry(at: slot) else {
             insert(entry, hash: hash)
             return
         }
         if old.hasDeadline { heap.remove(old) }
         if old.hasFieldDeadlines { forgetFieldDeadlines(old) }
-        entryBytes += Entry.allocatedBytes(entry.byteCount) - Entry.allocatedBytes(old.byteCount)
+        entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         if !old.isString {
             forgetBytes(of: old)
             graveyard.bury(collectionOf: old)
         }
-        location.segment.replace(at: slot, with: entry)
+        location.subtable.replace(at: slot, with: entry)
         if !isOldHeld { Graveyard.free(old) }
         if deadline != nil { heap.insert(entry, hash: hash) }
     }
 
     /// A copy of an entry's allocation with or without room for a deadline, which takes over the collection's reference.
-    private func reshaped(_ old: Entry, hasDeadline: Bool) -> Entry {
+    private func reshaped(_ old: StoredKey, hasDeadline: Bool) -> StoredKey {
         var flags = old.flags
         if hasDeadline { flags.insert(.hasDeadline) } else { flags.remove(.hasDeadline) }
         return rebuilt(old, key: old.key, flags: flags)
     }
 
     /// A copy of an entry's allocation under another key, which takes over the collection's reference.
-    private func renamed(_ old: Entry, to key: ByteView) -> Entry {
+    private func renamed(_ old: StoredKey, to key: ByteView) -> StoredKey {
         let entry = rebuilt(old, key: key, flags: old.flags)
         if old.hasDeadline { entry.deadlineField = old.deadlineField }
         return entry
     }
 
-    private func rebuilt(_ old: Entry, key: ByteView, flags: Entry.Flags) -> Entry {
-        let fixed = key.count + Entry.headerBytes + (flags.contains(.hasDeadline) ? Entry.deadlineBytes : 0)
+    private func rebuilt(_ old: StoredKey, key: ByteView, flags: StoredKey.Flags) -> StoredKey {
+        let fixed = key.count + StoredKey.headerBytes + (flags.contains(.hasDeadline) ? StoredKey.deadlineBytes : 0)
         let isPlain = old.isString && !flags.contains(.integer)
-        let capacity = isPlain ? Entry.capacity(for: old.lengthField, fixed: fixed) : 0
-        let entry = Entry.allocate(
+        let capacity = isPlain ? StoredKey.capacity(for: old.lengthField, fixed: fixed) : 0
+        let entry = StoredKey.allocate(
             key: key, type: old.type, flags: flags, capacity: capacity, accessSeconds: old.accessSeconds)
         entry.version = old.version
         if isPlain {

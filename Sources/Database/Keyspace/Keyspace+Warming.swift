@@ -24,7 +24,7 @@ struct KeyWarmer {
     mutating func note(_ key: ByteView, in keyspace: Keyspace) {
         check(count < KeyWarmer.window, "a window has its size")
         let location = keyspace.locate(keyspace.hashOf(key))
-        slots[count] = location.segment.slotAddress(of: location.tag)
+        slots[count] = location.subtable.slotAddress(of: location.tag)
         tags[count] = location.tag
         count += 1
     }
@@ -32,13 +32,13 @@ struct KeyWarmer {
     /// Touches the slots of the noted keys, then the entries behind them.
     @inline(__always)
     mutating func warm() {
-        for index in 0..<count { sum &+= Segment.slot(at: slots[index]) }
+        for index in 0..<count { sum &+= Subtable.slot(at: slots[index]) }
         for index in 0..<count {
             // The first slot is the right one as a rule, or one of the next; further ones are left to the command.
             var address = slots[index]
             entries[index] = 0
             for _ in 0..<4 {
-                let slot = Segment.slot(at: address)
+                let slot = Subtable.slot(at: address)
                 if slot == 0 || slot >> 48 > tags[index] { break }
                 if slot >> 48 == tags[index], let entry = UnsafeRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)) {
                     sum &+= UInt64(entry.load(as: UInt8.self))
@@ -51,7 +51,7 @@ struct KeyWarmer {
         // Then the rest of a small entry: a command that waits for it would wait at its end, when references are counted.
         for index in 0..<count {
             guard let pointer = UnsafeMutableRawPointer(bitPattern: entries[index]) else { continue }
-            let last = min(Entry(pointer: pointer).byteCount, KeyWarmer.bytesMax) - 1
+            let last = min(StoredKey(pointer: pointer).byteCount, KeyWarmer.bytesMax) - 1
             var offset = KeyWarmer.lineBytes
             while offset <= last {
                 sum &+= UInt64(pointer.load(fromByteOffset: offset, as: UInt8.self))

@@ -2,9 +2,9 @@ import Base
 
 /// One of the numbered databases: keys, values and deadlines.
 ///
-/// Extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, of references to segments. A full
-/// segment splits alone; the directory doubles by copying references. So the table grows and shrinks by steps, and
-/// no step touches more than one segment's entries.
+/// Extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, of references to subtables. A full
+/// subtable splits alone; the directory doubles by copying references. So the table grows and shrinks by steps, and
+/// no step touches more than one subtable's entries.
 ///
 /// Everything that commands can observe depends on the content and the seed alone, never on the layout: nodes with different
 /// histories (one of them restored from a state file) give the same answers.
@@ -21,12 +21,12 @@ package final class Keyspace {
     @exclusivity(unchecked) var heap = ExpiryHeap()
     /// Hashes that have fields with deadlines, by their soonest one; nil until there is the first.
     @exclusivity(unchecked) var fieldDeadlines: SortedSetValue?
-    /// `1 << directoryDepth` words: a segment's address, its depth in the upper 16 bits.
+    /// `1 << directoryDepth` words: a subtable's address, its depth in the upper 16 bits.
     @exclusivity(unchecked) var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.
     @exclusivity(unchecked) var directoryDepth = 0
-    /// Segments of each depth.
-    @exclusivity(unchecked) var segmentsOfDepth = [Int](repeating: 0, count: 49)
+    /// Subtables of each depth.
+    @exclusivity(unchecked) var subtablesOfDepth = [Int](repeating: 0, count: 49)
     /// Where what is dropped goes to be freed in steps.
     let graveyard: Graveyard
     /// Which small collections the command at work has opened.
@@ -38,7 +38,7 @@ package final class Keyspace {
     /// An entry with this version or an older one may still be needed by an open record; 0 where none is open.
     @exclusivity(unchecked) var recordedVersion: UInt64 = 0
 
-    /// Deepest directory that is allowed: 2^40 segments are more than any memory holds.
+    /// Deepest directory that is allowed: 2^40 subtables are more than any memory holds.
     static let depthMax = 40
 
     /// An empty database.
@@ -49,42 +49,42 @@ package final class Keyspace {
         self.seed = seed
         self.graveyard = graveyard
         directory = .allocate(capacity: 1)
-        directory[0] = Keyspace.word(Segment.allocate(depth: 0), depth: 0)
-        segmentsOfDepth[0] = 1
+        directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
+        subtablesOfDepth[0] = 1
     }
 
     deinit {
-        forEachSegment { segment in
-            for index in 0..<Segment.slots {
-                if let entry = segment.entry(at: index) { Graveyard.free(entry) }
+        forEachSubtable { subtable in
+            for index in 0..<Subtable.slots {
+                if let entry = subtable.entry(at: index) { Graveyard.free(entry) }
             }
-            segment.pointer.deallocate()
+            subtable.pointer.deallocate()
         }
         directory.deallocate()
     }
 
-    static func word(_ segment: Segment, depth: Int) -> UInt64 {
-        UInt64(UInt(bitPattern: segment.pointer)) | UInt64(depth) << 48
+    static func word(_ subtable: Subtable, depth: Int) -> UInt64 {
+        UInt64(UInt(bitPattern: subtable.pointer)) | UInt64(depth) << 48
     }
 
-    static func segment(_ word: UInt64) -> Segment {
+    static func subtable(_ word: UInt64) -> Subtable {
         guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(word & 0xFFFF_FFFF_FFFF)) else {
-            check(false, "every place of the directory has a segment")
-            return Segment.allocate(depth: 0)
+            check(false, "every place of the directory has a subtable")
+            return Subtable.allocate(depth: 0)
         }
-        return Segment(pointer: pointer)
+        return Subtable(pointer: pointer)
     }
 
-    /// Where a hash leads: the segment and the tag in it.
+    /// Where a hash leads: the subtable and the tag in it.
     struct Location {
-        var segment: Segment
+        var subtable: Subtable
         var tag: UInt64
     }
 
     @inline(__always)
     func locate(_ hash: UInt64) -> Location {
         let word = directory[directoryDepth == 0 ? 0 : Int(hash >> UInt64(64 - directoryDepth))]
-        return Location(segment: Keyspace.segment(word), tag: Segment.tag(hash, depth: Int(word >> 48)))
+        return Location(subtable: Keyspace.subtable(word), tag: Subtable.tag(hash, depth: Int(word >> 48)))
     }
 
     @inline(__always)
@@ -94,10 +94,10 @@ package final class Keyspace {
 
     /// The entry of `key`, whether it is expired or not.
     @inline(__always)
-    package func find(_ key: ByteView) -> Entry? {
+    package func find(_ key: ByteView) -> StoredKey? {
         let location = locate(hashOf(key))
-        let slot = location.segment.find(key, tag: location.tag)
-        return slot < 0 ? nil : location.segment.entry(at: slot)
+        let slot = location.subtable.find(key, tag: location.tag)
+        return slot < 0 ? nil : location.subtable.entry(at: slot)
     }
 
     /// Keys with a deadline.
@@ -123,17 +123,17 @@ package final class Keyspace {
 
     /// Bytes of the table alone.
     package var tableBytes: Int {
-        var segments = 0
-        for count in segmentsOfDepth { segments += count }
-        return segments * Entry.allocatedBytes(Segment.byteCount) + (8 << directoryDepth)
+        var subtables = 0
+        for count in subtablesOfDepth { subtables += count }
+        return subtables * StoredKey.allocatedBytes(Subtable.byteCount) + (8 << directoryDepth)
     }
 
-    /// Calls `body` with every segment once, in order of the hash.
-    func forEachSegment(_ body: (Segment) -> Void) {
+    /// Calls `body` with every subtable once, in order of the hash.
+    func forEachSubtable(_ body: (Subtable) -> Void) {
         var index = 0
         while index < 1 << directoryDepth {
             let word = directory[index]
-            body(Keyspace.segment(word))
+            body(Keyspace.subtable(word))
             index += 1 << (directoryDepth - Int(word >> 48))
         }
     }

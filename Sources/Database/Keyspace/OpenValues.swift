@@ -41,7 +41,7 @@ final class OpenValues {
     }
 
     /// Puts an object around the page of an entry at rest, in the entry too.
-    func open(_ page: Page, of entry: Entry, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
+    func open(_ page: Page, of entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
         let type = entry.type
         let place = Int(type.rawValue)
         let reference = idle[place] ?? Unmanaged.passRetained(OpenValues.shell(type))
@@ -56,13 +56,13 @@ final class OpenValues {
 
     /// Notes a value that an entry has just got, and puts it into the entry.
     @inline(__always)
-    func add(_ value: CollectionValue, of entry: Entry, in keyspace: Keyspace) {
+    func add(_ value: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         note(Unmanaged.passRetained(value), of: entry, in: keyspace)
     }
 
     /// Puts a value on the list, whose reference it is, and into the entry.
     @inline(__always)
-    private func note(_ reference: Unmanaged<CollectionValue>, of entry: Entry, in keyspace: Keyspace) {
+    private func note(_ reference: Unmanaged<CollectionValue>, of entry: StoredKey, in keyspace: Keyspace) {
         reference._withUnsafeGuaranteedRef { value in
             check(!value.isOpen && value.entry == nil, "a value is opened once")
             value.isOpen = true
@@ -90,7 +90,7 @@ final class OpenValues {
         var last: CollectionValue? = open.value.takeRetainedValue()
         let (entry, isAtRest) = open.value._withUnsafeGuaranteedRef { value in
             value.isOpen = false
-            guard let entry = value.entry else { return (nil as Entry?, false) }
+            guard let entry = value.entry else { return (nil as StoredKey?, false) }
             // Large, or something beside its page: it stays an object, and the list's reference becomes the entry's.
             if !value.isBarePage || entry.hasFieldDeadlines { return (entry, false) }
             let page = value.giveUpPage()

@@ -63,7 +63,7 @@ extension Execution {
     }
 
     /// Notes that a key goes because its deadline has come, or that of all its fields.
-    func notifyExpiry(of entry: Entry, _ key: ByteView, in keyspace: Keyspace) {
+    func notifyExpiry(of entry: StoredKey, _ key: ByteView, in keyspace: Keyspace) {
         if notified.isEmpty { return }
         if let deadline = entry.deadline, deadline <= now.milliseconds { return notify(.expired, "expired", key, in: keyspace) }
         notify(.hash, "hexpired", key, in: keyspace)

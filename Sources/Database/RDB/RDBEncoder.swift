@@ -19,7 +19,7 @@ package struct RDBEncoder {
     private func type(_ type: RDBType) { writer.buffer.append(byte: type.byte) }
 
     /// Appends type and value of a key.
-    package func append(_ entry: Entry) {
+    package func append(_ entry: StoredKey) {
         if entry.isString {
             type(.string)
             if let integer = entry.integer { writer.string(decimal: integer) } else { writer.string(entry.bytes) }

@@ -144,8 +144,8 @@ extension StateMachine {
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         let words = Arguments()
-        while let segment = CommandBatch.segmentHeader(&reader) {
-            let end = reader.offset + segment.byteCount
+        while let batch = CommandBatch.batchHeader(&reader) {
+            let end = reader.offset + batch.byteCount
             while reader.offset < end {
                 words.removeAll(over: payload)
                 guard let item = CommandBatch.item(&reader, end: end, arguments: words) else {

@@ -11,7 +11,7 @@ final class OpenRecords {
 
     /// A collection that the command at work may change.
     private struct Announced {
-        let entry: Entry
+        let entry: StoredKey
         let keyspace: Unmanaged<Keyspace>
         /// The value as it is before.
         let before: CollectionValue
@@ -52,21 +52,21 @@ final class OpenRecords {
 
     /// Remembers a collection as it is, where a record needs it.
     @inline(never)
-    func announce(_ entry: Entry, _ value: CollectionValue, in keyspace: Keyspace) {
+    func announce(_ entry: StoredKey, _ value: CollectionValue, in keyspace: Keyspace) {
         if announced.contains(where: { $0.entry.pointer == entry.pointer }) || !isNeeded(entry, of: keyspace) { return }
         announced.append(Announced(entry: entry, keyspace: Unmanaged.passUnretained(keyspace), before: value.copy()))
     }
 
     /// Hands out an announced collection, whose entry has changed and still has its old version.
     @inline(never)
-    func changed(_ entry: Entry, in keyspace: Keyspace) {
+    func changed(_ entry: StoredKey, in keyspace: Keyspace) {
         if handOutAnnounced(entry, in: keyspace) { return }
         check(!isNeeded(entry, of: keyspace), "a change in place of what a record needs is announced")
     }
 
     /// Hands out an entry that is about to change or go. True where the records took over its allocation.
     @inline(never)
-    func preserve(_ entry: Entry, in keyspace: Keyspace) -> Bool {
+    func preserve(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         if !entry.isString {
             if !handOutAnnounced(entry, in: keyspace), isNeeded(entry, of: keyspace) {
                 handOut(entry, before: entry.collection, in: keyspace)
@@ -91,7 +91,7 @@ final class OpenRecords {
     }
 
     /// Whether `preserve` would take over the allocation of a string.
-    func wouldHold(_ entry: Entry, of keyspace: Keyspace) -> Bool {
+    func wouldHold(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
         if !StateRecord.isLong(entry) { return false }
         return isNeeded(entry, of: keyspace) || list.contains { $0._withUnsafeGuaranteedRef { $0.isReading(entry) } }
     }
@@ -132,19 +132,19 @@ final class OpenRecords {
 
     // MARK: parts
 
-    private func isNeeded(_ entry: Entry, of keyspace: Keyspace) -> Bool {
+    private func isNeeded(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
         let hash = keyspace.hashOf(entry.key)
         return list.contains { $0._withUnsafeGuaranteedRef { $0.needs(entry, hash: hash, of: keyspace) } }
     }
 
     /// False where the entry was not announced.
-    private func handOutAnnounced(_ entry: Entry, in keyspace: Keyspace) -> Bool {
+    private func handOutAnnounced(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         guard let place = announced.lastIndex(where: { $0.entry.pointer == entry.pointer }) else { return false }
         handOut(entry, before: announced.remove(at: place).before, in: keyspace)
         return true
     }
 
-    private func handOut(_ entry: Entry, before: CollectionValue, in keyspace: Keyspace) {
+    private func handOut(_ entry: StoredKey, before: CollectionValue, in keyspace: Keyspace) {
         let hash = keyspace.hashOf(entry.key)
         for record in list {
             record._withUnsafeGuaranteedRef {
@@ -179,10 +179,10 @@ final class DroppedTable {
 
 /// The allocation of a long string that is not in its keyspace any more. Freed with the last record that needs it.
 final class PinnedString {
-    let entry: Entry
+    let entry: StoredKey
 
     /// Takes over the allocation.
-    init(_ entry: Entry) {
+    init(_ entry: StoredKey) {
         check(entry.isString, "only strings are kept whole: collections are shared by their pages")
         self.entry = entry
     }

@@ -4,7 +4,7 @@ import Base
 final class RecordedValue {
     enum Content {
         /// A long string that is where it was; who changes it hands it over first.
-        case reading(Entry)
+        case reading(StoredKey)
         /// A long string that has left its keyspace.
         case pinned(PinnedString)
         /// A collection's pages.

@@ -20,7 +20,7 @@ import Base
 //
 // Entries come in no order, each key once. Bytes are a count and the bytes. Elements of collections are bytes (count * 2) or integers (odd);
 // see `ValueEncoder` for the values. What is in here is content and what is left of history: forms that OBJECT ENCODING shows, chunks
-// of lists, nodes of streams. How the table, its segments or the trees of tables lie in memory is not, and neither are access times.
+// of lists, nodes of streams. How the table, its subtables or the trees of tables lie in memory is not, and neither are access times.
 package enum StateFormat {
     static let magic: StaticString = "CORACLE\n"
     /// Counted up with every change. Version 1 left out nodes of some lists (`ListBuilderOfVersion1`); version 2 had no system records.

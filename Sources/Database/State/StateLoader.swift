@@ -279,7 +279,7 @@ package final class StateLoader {
             return
         }
         if !keeps { return try skipString(key, head, &reader) }
-        let entry: Entry
+        let entry: StoredKey
         var digest = self.digest(key, head)
         switch head.form {
         case StateForm.integer:
@@ -289,8 +289,8 @@ package final class StateLoader {
             digest.append(withDecimal(integer) { Digest($0, seed: machine.seed) })
         case StateForm.plain, StateForm.raw:
             let bytes = try reader.bytes()
-            let fixed = key.count + Entry.headerBytes + (head.deadline == nil ? 0 : Entry.deadlineBytes)
-            let capacity = Entry.capacity(for: bytes.count, fixed: fixed)
+            let fixed = key.count + StoredKey.headerBytes + (head.deadline == nil ? 0 : StoredKey.deadlineBytes)
+            let capacity = StoredKey.capacity(for: bytes.count, fixed: fixed)
             if capacity > Int(UInt32.max) { throw .bad("a string is too long") }
             entry = allocate(key, head, flags: head.form == StateForm.raw ? [.raw] : [], capacity: capacity)
             entry.lengthField = bytes.count
@@ -311,21 +311,21 @@ package final class StateLoader {
     }
 
     @inline(__always)
-    private func allocate(_ key: ByteView, _ head: Head, flags: Entry.Flags, capacity: Int) -> Entry {
+    private func allocate(_ key: ByteView, _ head: Head, flags: StoredKey.Flags, capacity: Int) -> StoredKey {
         var flags = flags
         if head.deadline != nil { flags.insert(.hasDeadline) }
         let seconds = UInt32(truncatingIfNeeded: (machine?.time.microseconds ?? 0) / 1_000_000) & 0xFF_FFFF
-        let entry = Entry.allocate(key: key, type: head.type, flags: flags, capacity: capacity, accessSeconds: seconds)
+        let entry = StoredKey.allocate(key: key, type: head.type, flags: flags, capacity: capacity, accessSeconds: seconds)
         entry.version = head.version
         if let deadline = head.deadline { entry.deadlineField = deadline }
         return entry
     }
 
     @inline(__always)
-    private func insert(_ entry: Entry, _ digest: Digest, _ keyspace: Keyspace) throws(StateHalt) {
+    private func insert(_ entry: StoredKey, _ digest: Digest, _ keyspace: Keyspace) throws(StateHalt) {
         let hash = keyspace.hashOf(entry.key)
         let location = keyspace.locate(hash)
-        if location.segment.find(entry.key, tag: location.tag) >= 0 || counts[database] == keys[database] {
+        if location.subtable.find(entry.key, tag: location.tag) >= 0 || counts[database] == keys[database] {
             Graveyard.free(entry)
             throw .bad("a key comes twice, or a database has more keys than it says")
         }

@@ -245,7 +245,7 @@ package final class StateRecord {
     // MARK: what is handed over
 
     /// Whether an entry is the recorded state's and still to be encoded.
-    func needs(_ entry: Entry, hash: UInt64, of keyspace: Keyspace) -> Bool {
+    func needs(_ entry: StoredKey, hash: UInt64, of keyspace: Keyspace) -> Bool {
         if entry.version > version || isPlanted("recordMissesNewest") && entry.version == version { return false }
         let number = numberOf[keyspace.identity]
         if number < database || number == database && (isAtEnd || hash < bound) { return false }
@@ -255,7 +255,7 @@ package final class StateRecord {
 
     /// Whether an entry of this version or an older one is as it was, and not handed over yet.
     @inline(__always)
-    private func isOld(_ entry: Entry) -> Bool {
+    private func isOld(_ entry: StoredKey) -> Bool {
         if !taken.isEmpty && taken.contains(UInt(bitPattern: entry.pointer)) { return false }
         if entry.type != .stream { return true }
         return unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion <= version
@@ -263,14 +263,14 @@ package final class StateRecord {
 
     /// Whether a string is kept whole rather than copied.
     @inline(__always)
-    static func isLong(_ entry: Entry) -> Bool {
+    static func isLong(_ entry: StoredKey) -> Bool {
         entry.isString && !entry.flags.contains(.integer) && entry.lengthField >= longStringBytes
     }
 
     /// Whether it is a long string, found by the walk and not yet encoded, that is still in its keyspace.
-    func isReading(_ entry: Entry) -> Bool { reading(entry) != nil }
+    func isReading(_ entry: StoredKey) -> Bool { reading(entry) != nil }
 
-    private func reading(_ entry: Entry) -> RecordedValue? {
+    private func reading(_ entry: StoredKey) -> RecordedValue? {
         for index in 0..<queue.count {
             if case .reading(let other) = queue[index].content, other.pointer == entry.pointer { return queue[index] }
         }
@@ -278,7 +278,7 @@ package final class StateRecord {
     }
 
     /// Takes a short string that is about to change.
-    func take(string entry: Entry, in keyspace: Keyspace) {
+    func take(string entry: StoredKey, in keyspace: Keyspace) {
         let database = numberOf[keyspace.identity]
         selectPending(database)
         appendString(entry, database, pending)
@@ -296,7 +296,7 @@ package final class StateRecord {
     }
 
     /// Takes a collection that is about to change, or has: `before` is what it was.
-    func take(_ before: CollectionValue, of entry: Entry, in keyspace: Keyspace) {
+    func take(_ before: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         let database = numberOf[keyspace.identity]
         let bytes = before.memoryBytes
         if bytes > StateRecord.smallCollectionBytes {
@@ -308,7 +308,7 @@ package final class StateRecord {
     }
 
     /// Notes that an entry was taken though its version stays.
-    func noteTaken(_ entry: Entry) { taken.insert(UInt(bitPattern: entry.pointer)) }
+    func noteTaken(_ entry: StoredKey) { taken.insert(UInt(bitPattern: entry.pointer)) }
 
     /// Takes over the table of a database that is flushed; false where it is not needed.
     func takeOver(_ table: DroppedTable, of keyspace: Keyspace) -> Bool {
@@ -323,7 +323,7 @@ package final class StateRecord {
 
     /// Encodes an entry that the walk has come to, or queues it where that takes longer.
     @inline(__always)
-    func visit(_ entry: Entry, _ output: ByteBuffer) {
+    func visit(_ entry: StoredKey, _ output: ByteBuffer) {
         visits += 1
         if entry.version > version || !isOld(entry) { return }
         if !entry.isString {
@@ -339,7 +339,7 @@ package final class StateRecord {
         appendString(entry, database, output)
     }
 
-    private func add(_ content: RecordedValue.Content, of entry: Entry, _ database: Int, bytes: Int) {
+    private func add(_ content: RecordedValue.Content, of entry: StoredKey, _ database: Int, bytes: Int) {
         let head = ByteBuffer(capacity: 64 + entry.keyCount)
         var form = StateForm.raw
         if case .collection(let value) = content {
@@ -377,7 +377,7 @@ package final class StateRecord {
 
     /// Appends what stands in front of an entry's value; the digest of it.
     @inline(__always)
-    private func appendHead(_ entry: Entry, form: UInt8, _ output: ByteBuffer) -> Digest {
+    private func appendHead(_ entry: StoredKey, form: UInt8, _ output: ByteBuffer) -> Digest {
         let type = entry.type.rawValue
         let deadline = entry.deadline
         output.append(byte: StateFormat.entryItem | form << 4 | (deadline == nil ? 0 : StateFormat.deadlineBit) | type)
@@ -393,7 +393,7 @@ package final class StateRecord {
     }
 
     @inline(__always)
-    private func appendString(_ entry: Entry, _ database: Int, _ output: ByteBuffer) {
+    private func appendString(_ entry: StoredKey, _ database: Int, _ output: ByteBuffer) {
         var digest: Digest
         if let integer = entry.integer {
             digest = appendHead(entry, form: StateForm.integer, output)
@@ -411,7 +411,7 @@ package final class StateRecord {
         sources[database].digest.add(digest)
     }
 
-    private func appendCollection(_ entry: Entry, _ value: CollectionValue, _ database: Int, _ output: ByteBuffer) {
+    private func appendCollection(_ entry: StoredKey, _ value: CollectionValue, _ database: Int, _ output: ByteBuffer) {
         let form = StateForm.of(value)
         var digest = appendHead(entry, form: form, output)
         var encoder = ValueEncoder(seed: seed, form: form)

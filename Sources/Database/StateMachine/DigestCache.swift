@@ -37,7 +37,7 @@ package final class DigestCache {
         return digest
     }
 
-    subscript(entry: Entry) -> Digest? {
+    subscript(entry: StoredKey) -> Digest? {
         get {
             let slot = slots[place(entry)]
             return slot.stamp == stamp(entry) ? slot.digest : nil
@@ -45,11 +45,11 @@ package final class DigestCache {
         set { slots[place(entry)] = newValue.map { (stamp(entry), $0) } ?? (Stamp(), Digest()) }
     }
 
-    private func place(_ entry: Entry) -> Int {
+    private func place(_ entry: StoredKey) -> Int {
         Int((UInt64(UInt(bitPattern: entry.pointer)) &* 0x9E37_79B9_7F4A_7C15) >> (64 - DigestCache.slotBits))
     }
 
-    private func stamp(_ entry: Entry) -> Stamp {
+    private func stamp(_ entry: StoredKey) -> Stamp {
         let aside = entry.type == .stream ? unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion : 0
         return Stamp(address: UInt(bitPattern: entry.pointer), version: max(entry.version, aside))
     }

@@ -59,10 +59,10 @@ extension Keyspace {
     func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
         var sum = Digest()
         let number = ByteBuffer(capacity: 32)
-        forEachSegment { segment in
-            if segment.count == 0 { return }
-            for index in 0..<Segment.slots {
-                guard let entry = segment.entry(at: index) else { continue }
+        forEachSubtable { subtable in
+            if subtable.count == 0 { return }
+            for index in 0..<Subtable.slots {
+                guard let entry = subtable.entry(at: index) else { continue }
                 if let known = cache?[entry] {
                     sum.add(known)
                     continue
@@ -81,7 +81,7 @@ extension Keyspace {
     }
 
     /// The digest of a value. A string's does not depend on how it is encoded.
-    func content(_ entry: Entry, _ number: ByteBuffer) -> Digest {
+    func content(_ entry: StoredKey, _ number: ByteBuffer) -> Digest {
         if !entry.isString { return entry.collection.digest(seed: seed) }
         guard let integer = entry.integer else { return Digest(entry.bytes, seed: seed) }
         number.removeAll()

@@ -34,12 +34,12 @@ package final class StateMachine {
         var index: LogIndex
         var term: Term
         var reader: ByteReader
-        var segment: CommandBatch.SegmentHeader?
-        var segmentEnd = 0
-        /// Items of the segment that are decoded.
-        var segmentItems = 0
-        /// Whether the segment belongs to a run that is over.
-        var segmentIsOver = false
+        var batch: CommandBatch.BatchHeader?
+        var batchEnd = 0
+        /// Items of the batch that are decoded.
+        var batchItems = 0
+        /// Whether the batch belongs to a run that is over.
+        var batchIsOver = false
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
     }
@@ -131,7 +131,7 @@ package final class StateMachine {
             return false
         }
         check(!entry.itemIsOpen && !execution.isSuspended, "every item is executed")
-        if let segment = entry.segment, entry.segmentItems % KeyWarmer.window == 0, segment.count - entry.segmentItems > 1 {
+        if let batch = entry.batch, entry.batchItems % KeyWarmer.window == 0, batch.count - entry.batchItems > 1 {
             warm(entry)
         }
         pieces.executed()
@@ -167,7 +167,7 @@ package final class StateMachine {
     private func warm(_ entry: OpenEntry) {
         var reader = entry.reader
         for _ in 0..<KeyWarmer.window {
-            guard let (database, key) = CommandBatch.skipItem(&reader, end: entry.segmentEnd) else { break }
+            guard let (database, key) = CommandBatch.skipItem(&reader, end: entry.batchEnd) else { break }
             warmer.note(key, in: execution.keyspaces[database])
         }
         warmer.warm()
@@ -179,23 +179,23 @@ package final class StateMachine {
         _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Item? {
         while true {
-            guard let segment = entry.segment, entry.segmentItems < segment.count else {
-                if !beginSegment(&entry, &sessions, &pieces, &statistics, &runsBegun) { return nil }
+            guard let batch = entry.batch, entry.batchItems < batch.count else {
+                if !beginBatch(&entry, &sessions, &pieces, &statistics, &runsBegun) { return nil }
                 continue
             }
-            if entry.segmentIsOver {
-                entry.reader.offset = entry.segmentEnd
-                entry.segmentItems = segment.count
+            if entry.batchIsOver {
+                entry.reader.offset = entry.batchEnd
+                entry.batchItems = batch.count
                 continue
             }
             arguments.removeAll(over: entry.reader.view)
-            guard var item = CommandBatch.item(&entry.reader, end: entry.segmentEnd, arguments: arguments) else {
+            guard var item = CommandBatch.item(&entry.reader, end: entry.batchEnd, arguments: arguments) else {
                 check(false, "a committed item can be decoded")
                 return nil
             }
-            let number = segment.first + UInt64(entry.segmentItems)
-            entry.segmentItems += 1
-            guard let session = sessions[segment.owner], session.incarnation == segment.incarnation,
+            let number = batch.first + UInt64(entry.batchItems)
+            entry.batchItems += 1
+            guard let session = sessions[batch.owner], session.incarnation == batch.incarnation,
                 number == session.lastApplied + 1 || isPlanted("executeAgain") && number == session.lastApplied
             else {
                 meets("carriedOutOnce")
@@ -203,43 +203,43 @@ package final class StateMachine {
                 continue
             }
             if !item.kind.isWhole {
-                sessions.applied(segment.owner, upTo: number)
-                guard let whole = pieces.take(item.kind, of: segment.owner, arguments) else { continue }
+                sessions.applied(batch.owner, upTo: number)
+                guard let whole = pieces.take(item.kind, of: batch.owner, arguments) else { continue }
                 item = whole
             }
             statistics.itemsExecuted += 1
             return Item(
-                kind: item.kind, owner: segment.owner, incarnation: segment.incarnation, number: number,
+                kind: item.kind, owner: batch.owner, incarnation: batch.incarnation, number: number,
                 connection: item.connection, database: item.database, version: item.version, user: item.user)
         }
     }
 
-    /// Reads the next segment's header; false at the end of the payload.
-    private static func beginSegment(
+    /// Reads the next batch's header; false at the end of the payload.
+    private static func beginBatch(
         _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ pieces: inout PieceTable,
         _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Bool {
-        if entry.segment != nil { check(entry.reader.offset == entry.segmentEnd, "a segment's items fill its bytes") }
+        if entry.batch != nil { check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes") }
         if entry.reader.remaining == 0 { return false }
-        guard let segment = CommandBatch.segmentHeader(&entry.reader) else {
-            check(false, "a committed segment can be decoded")
+        guard let batch = CommandBatch.batchHeader(&entry.reader) else {
+            check(false, "a committed batch can be decoded")
             return false
         }
-        entry.segment = segment
-        entry.segmentItems = 0
-        entry.segmentEnd = entry.reader.offset + segment.byteCount
-        entry.segmentIsOver = false
-        if let session = sessions[segment.owner] {
-            if segment.incarnation < session.incarnation {
-                entry.segmentIsOver = true
-                statistics.itemsSkipped += UInt64(segment.count)
-            } else if session.incarnation < segment.incarnation {
-                sessions.begin(segment.owner, segment.incarnation)
-                runsBegun.append((segment.owner, segment.incarnation))
-                pieces.drop(segment.owner)
+        entry.batch = batch
+        entry.batchItems = 0
+        entry.batchEnd = entry.reader.offset + batch.byteCount
+        entry.batchIsOver = false
+        if let session = sessions[batch.owner] {
+            if batch.incarnation < session.incarnation {
+                entry.batchIsOver = true
+                statistics.itemsSkipped += UInt64(batch.count)
+            } else if session.incarnation < batch.incarnation {
+                sessions.begin(batch.owner, batch.incarnation)
+                runsBegun.append((batch.owner, batch.incarnation))
+                pieces.drop(batch.owner)
             }
         } else {
-            sessions.begin(segment.owner, segment.incarnation)
+            sessions.begin(batch.owner, batch.incarnation)
         }
         return true
     }

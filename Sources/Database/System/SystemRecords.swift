@@ -50,7 +50,7 @@ extension Execution {
     func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
 
     /// A record with its deadline, which may have come.
-    func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> Entry? { system.find(recordKey(kind, key)) }
+    func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(recordKey(kind, key)) }
 
     /// Removes a record; false where there is none.
     @discardableResult
@@ -64,9 +64,9 @@ extension Execution {
     /// Calls `body` with every record of a kind, in an order that means nothing: key, value, deadline.
     func forEachRecord(_ kind: SystemRecordKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
         if system.count == 0 { return }
-        system.forEachSegment { segment in
-            for index in 0..<Segment.slots {
-                guard let entry = segment.entry(at: index), entry.key[0] == kind.rawValue else { continue }
+        system.forEachSubtable { subtable in
+            for index in 0..<Subtable.slots {
+                guard let entry = subtable.entry(at: index), entry.key[0] == kind.rawValue else { continue }
                 body(entry.key.dropFirst(1), entry.bytes, entry.deadline)
             }
         }

@@ -116,9 +116,9 @@ extension Execution {
         let state = SystemTables.LoadedState(changes: changes, table: table)
         var tables = SystemTables.all.map { $0.init() }
         var isSound = true
-        system.forEachSegment { segment in
-            for index in 0..<Segment.slots {
-                guard isSound, let entry = segment.entry(at: index) else { continue }
+        system.forEachSubtable { subtable in
+            for index in 0..<Subtable.slots {
+                guard isSound, let entry = subtable.entry(at: index) else { continue }
                 guard entry.isString, entry.integer == nil, !entry.key.isEmpty,
                     let kind = SystemRecordKind(rawValue: entry.key[0]),
                     let place = SystemTables.all.firstIndex(where: { $0.kind == kind }),
@@ -134,7 +134,7 @@ extension Execution {
     }
 
     /// Removes a record whose deadline has come, and does what that means.
-    func systemRecordExpired(_ entry: Entry) {
+    func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemRecordKind(rawValue: key[0]) else { return check(false, "a system record has a kind") }
         changes += 1

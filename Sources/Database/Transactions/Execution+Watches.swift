@@ -74,7 +74,7 @@ extension Execution {
     }
 
     /// Fields of a hash that are not due.
-    private func visibleFields(_ entry: Entry) -> Int {
+    private func visibleFields(_ entry: StoredKey) -> Int {
         guard entry.hasFieldDeadlines else { return entry.elementCount }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         hash.show(at: now.milliseconds)

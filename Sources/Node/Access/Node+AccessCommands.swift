@@ -70,14 +70,14 @@ extension Node {
                 "ERR This Redis instance is not configured to use an ACL file. Users are stored with the data; for a file of them, start kvd with --aclfile"
             )
         }
-        connection.isFetching = true
+        connection.waiting = .file
         effects.usersFiles.append(
             UsersFileJob(connection: connection.id, path: path, text: saves ? group.machine.users.text : nil))
     }
 
     func usersFileDone(_ id: ConnectionID, _ outcome: UsersFileJob.Outcome) {
         guard let connection = clients[id.rawValue], !connection.isClosing else { return }
-        connection.isFetching = false
+        connection.waiting = nil
         switch outcome {
         case .written: connection.writer.ok()
         case .failed(let reason): replyError(connection, "ERR \(reason)")

@@ -42,7 +42,7 @@ extension Node {
             return replyError(connection, "ERR DEBUG SLEEP takes 0 to 3600 seconds")
         }
         // Only this connection sleeps: the node has promises to others.
-        connection.sleepsUntil = now.instant + Nanoseconds(UInt64(seconds * 1e9))
+        connection.waiting = .time(now.instant + Nanoseconds(UInt64(seconds * 1e9)))
         connection.isStalled = true
         sleeping.append(connection.id)
     }

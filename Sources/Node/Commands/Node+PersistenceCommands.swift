@@ -15,7 +15,7 @@ extension Node {
             group.files.savedAt = now.wall
             return connection.writer.ok()
         }
-        connection.isSaving = true
+        connection.waiting = .stateFile
         group.files.waitingForSave.append(connection.id)
         wantStateFile()
     }
@@ -98,7 +98,7 @@ extension Node {
         for id in waiting {
             guard let connection = clients[id.rawValue] else { continue }
             body(connection)
-            connection.isSaving = false
+            connection.waiting = nil
             noteOwed(connection)
             answered(connection)
             resumeWhenIdle(connection)

@@ -131,7 +131,7 @@ extension Node {
         let number = log.emit(
             .read(name: name, offset: Int(offset), count: min(Int(count), size - Int(offset))), into: &effects.disk)
         snapshotReads.append((number, connection.id, size))
-        connection.isFetching = true
+        connection.waiting = .file
     }
 
     /// Takes the bytes of a file that a client asked for; false when they are not.
@@ -157,7 +157,7 @@ extension Node {
         guard let connection = clients[id.rawValue] else { return }
         reply(connection)
         answered(connection)
-        connection.isFetching = false
+        connection.waiting = nil
         noteOwed(connection)
         resumeWhenIdle(connection)
     }

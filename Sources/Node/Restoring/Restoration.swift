@@ -146,7 +146,7 @@ package struct Restoration {
     /// The entries that are still to be applied to a part's database.
     private static func entries(
         of part: SnapshotPartFile, through end: LogIndex
-    ) throws(RestorationError) -> [LogEntry] {
+    ) throws(RestorationError) -> [Entry] {
         let node = part.part.run.node
         let entries = part.state.tail.filter { $0.index <= end }
         var term = part.state.appliedTerm

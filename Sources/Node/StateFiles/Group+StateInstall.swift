@@ -116,12 +116,12 @@ extension ProposalQueue {
     func connections(through number: UInt64) -> [UInt64] {
         var found: Set<UInt64> = []
         let arguments = Arguments()
-        for position in 0..<frames.count {
-            let frame = frames[position]
+        for position in 0..<batches.count {
+            let frame = batches[position]
             if frame.firstNumber > number { break }
             frame.bytes.withView { bytes in
                 var reader = ByteReader(bytes)
-                guard CommandBatch.segmentHeader(&reader) != nil else {
+                guard CommandBatch.batchHeader(&reader) != nil else {
                     return check(false, "a frame of this node's own is whole")
                 }
                 for item in frame.firstNumber...frame.lastNumber {

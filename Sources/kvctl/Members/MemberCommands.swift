@@ -85,6 +85,7 @@ enum MemberCommands {
         }
         let seconds = values[ifGiven: Tool.memberWait] ?? usually
         if seconds == 0 { return false }
+        if !isShown { Console.error("waiting for node \(id); start it with: \(start)\n") }
         let votes = try service.waitForVote(of: id, seconds: seconds, isShown: isShown)
         if isShown { Console.output(votes ? "node \(id) votes\n" : "node \(id) has no vote yet\n") }
         return votes

@@ -104,7 +104,11 @@ struct MemberService {
         while true {
             if let member = try members().first(where: { $0.peer == address }) {
                 if member.state != .joining && hasAsked || member.state == .learning && !member.isLinked { return member.id }
-                if member.state != .joining { throw Failure("node \(member.id) is reached at \(address) already; if it lost its disk, start it with an empty directory") }
+                if member.state != .joining {
+                    throw Failure(
+                        "node \(member.id) is reached at \(address) already; if it lost its disk, start it with an empty directory"
+                    )
+                }
             } else {
                 _ = try change(["ADD", address], until: deadline)
                 hasAsked = true

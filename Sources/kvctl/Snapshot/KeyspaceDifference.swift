@@ -103,12 +103,12 @@ package struct KeyspaceDifference: Equatable, Sendable {
     /// Whether both hold the same.
     package var isEmpty: Bool { added.count + removed.count + changed.count == 0 }
 
-    private static func key(_ database: Int, _ old: Entry?, _ new: Entry?) -> Key {
+    private static func key(_ database: Int, _ old: StoredKey?, _ new: StoredKey?) -> Key {
         let name = (old ?? new)?.key.array ?? []
         return Key(database: database, name: name, before: old.map(value), after: new.map(value))
     }
 
-    private static func value(_ entry: Entry) -> Value {
+    private static func value(_ entry: StoredKey) -> Value {
         Value(
             type: "\(entry.type.name)", size: entry.isString ? entry.stringCount : entry.collection.count, version: entry.version,
             deadline: entry.deadline)

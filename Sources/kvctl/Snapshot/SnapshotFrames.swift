@@ -38,7 +38,7 @@ enum SnapshotFrames {
         case .readIndexRequest: "read index request"
         case .readIndexResponse: "read index"
         case .timeoutNow: "campaign now"
-        case .installSnapshot, .installSnapshotResponse: "state file notice"
+        case .installStateFile, .installStateFileResponse: "state file notice"
         case .standing, .readmission: "standing"
         }
     }
@@ -57,11 +57,11 @@ enum SnapshotFrames {
                 return "term \(message.term): \(describe(message.body))"
             case .proposals:
                 var reader = ByteReader(frame.payload)
-                guard let term = reader.integer(UInt64.self), let segment = CommandBatch.segmentHeader(&reader) else {
+                guard let term = reader.integer(UInt64.self), let batch = CommandBatch.batchHeader(&reader) else {
                     return "commands that can't be read"
                 }
-                return "term \(term): commands \(segment.first) to \(segment.first + UInt64(segment.count) - 1) of node "
-                    + "\(segment.owner), run \(segment.incarnation)"
+                return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
+                    + "\(batch.owner), run \(batch.incarnation)"
             case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .stateFileRequest,
                 .stateFilePiece, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"
@@ -91,8 +91,8 @@ enum SnapshotFrames {
         case .readIndexRequest(let id): return "request \(id) for a read index"
         case .readIndexResponse(let id, let index, _): return "read index \(index) for request \(id)"
         case .timeoutNow: return "campaign now"
-        case .installSnapshot(let index, _): return "a state file through \(index) is to be had"
-        case .installSnapshotResponse(let index, let succeeded):
+        case .installStateFile(let index, _): return "a state file through \(index) is to be had"
+        case .installStateFileResponse(let index, let succeeded):
             return "state file through \(index) \(succeeded ? "installed" : "not installed")"
         case .standing(let isReturning): return isReturning ? "came back with less than it had" : "has its state back"
         case .readmission(let index): return "taken back at entry \(index)"

@@ -21,8 +21,8 @@ enum Words {
         case .readIndexRequest(let id): "read index? for \(id)"
         case .readIndexResponse(let id, let index, _): "read index \(index) for \(id)"
         case .timeoutNow: "campaign now"
-        case .installSnapshot(let index, let term): "state file \(index)/\(term)"
-        case .installSnapshotResponse(let index, let succeeded):
+        case .installStateFile(let index, let term): "state file \(index)/\(term)"
+        case .installStateFileResponse(let index, let succeeded):
             "state file \(index) \(succeeded ? "installed" : "failed")"
         case .standing(let isReturning): isReturning ? "came back with less" : "is whole again"
         case .readmission(let index): "taken back at \(index)"

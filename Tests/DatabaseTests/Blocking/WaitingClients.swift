@@ -87,7 +87,7 @@ final class WaitingClients {
             CommandBatch.appendItem(kind, database: database, connection: client, version: version, arguments: $0, to: items)
         }
         CommandBatch.beginPayload(time: now, seed: machine.appliedIndex.rawValue, to: payload)
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(node), incarnation: Incarnation(runs[node, default: 1]), first: numbers[node, default: 0], count: 1,
             byteCount: items.count, to: payload)
         payload.append(items.view)

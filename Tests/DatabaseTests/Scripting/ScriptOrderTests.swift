@@ -26,7 +26,7 @@ import Testing
         }
         let payload = ByteBuffer()
         CommandBatch.beginPayload(time: WallTime(microseconds: 1), seed: 1, to: payload)
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(2), incarnation: Incarnation(1), first: 1, count: 1, byteCount: body.count, to: payload)
         payload.append(body.view)
         return payload.view.array

@@ -71,7 +71,7 @@ final class ClientsMachine {
         numbers[node] += 1
         let payload = ByteBuffer()
         CommandBatch.beginPayload(time: now, seed: numbers[node], to: payload)
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(UInt32(node)), incarnation: Incarnation(incarnations[node]), first: numbers[node], count: 1,
             byteCount: items.count, to: payload)
         payload.append(items.view)

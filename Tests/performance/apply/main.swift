@@ -104,7 +104,7 @@ final class Applier {
     private func applyEntry(_ gathered: inout Int) {
         payload.removeAll()
         CommandBatch.beginPayload(time: now, seed: nextNumber, to: payload)
-        CommandBatch.appendSegmentHeader(
+        CommandBatch.appendBatchHeader(
             owner: NodeID(1), incarnation: Incarnation(1), first: nextNumber, count: gathered, byteCount: items.count, to: payload
         )
         payload.append(items.view)

@@ -108,7 +108,7 @@ extension BitmapCommands {
     }
 }
 
-extension Entry {
+extension StoredKey {
     /// Whether the value is a string that OBJECT ENCODING calls "raw".
-    var isRaw: Bool { isString && integer == nil && (flags.contains(.raw) || lengthField > Entry.embeddedBytesMax) }
+    var isRaw: Bool { isString && integer == nil && (flags.contains(.raw) || lengthField > StoredKey.embeddedBytesMax) }
 }

@@ -5,7 +5,7 @@ import RESP
 extension HyperLogLogCommands {
     /// What a key that should hold a HyperLogLog holds.
     private enum Found {
-        case entry(Entry)
+        case entry(StoredKey)
         case absent
         /// The error is already replied.
         case invalid
@@ -92,7 +92,7 @@ extension HyperLogLogCommands {
     }
 
     /// Adds elements to the dense form, which can't fail and is changed where it stands.
-    private static func addInPlace(_ execution: Execution, _ entry: Entry) {
+    private static func addInPlace(_ execution: Execution, _ entry: StoredKey) {
         let (arguments, bytes) = (execution.arguments, entry.bytes)
         var target: UnsafeMutableRawBufferPointer?
         for index in 2..<max(2, arguments.count) {

@@ -109,7 +109,7 @@ extension DumpCommands {
     }
 }
 
-extension Entry {
+extension StoredKey {
     /// Notes that the key was last used `seconds` before `time`.
     func setIdle(_ seconds: Int64, at time: WallTime) {
         let now = UInt32(truncatingIfNeeded: time.microseconds / 1_000_000)

@@ -19,7 +19,7 @@ extension ServerCommands {
     }
 
     /// Bytes in Redis's file format: exact for strings that are not compressed, an estimate for collections.
-    private static func serializedBytes(_ entry: Entry) -> Int {
+    private static func serializedBytes(_ entry: StoredKey) -> Int {
         if !entry.isString { return entry.collection.memoryBytes }
         if let integer = entry.integer, integer == Int64(Int32(truncatingIfNeeded: integer)) {
             return integer == Int64(Int8(truncatingIfNeeded: integer))

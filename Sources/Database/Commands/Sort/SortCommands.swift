@@ -127,7 +127,7 @@ extension SortCommands {
     }
 
     /// Some of the elements as they stand in the value: of lists and sorted sets from either end.
-    private static func ordered(_ entry: Entry, _ range: Range<Int>, isDescending: Bool) -> [PackedElement] {
+    private static func ordered(_ entry: StoredKey, _ range: Range<Int>, isDescending: Bool) -> [PackedElement] {
         var elements: [PackedElement] = []
         elements.reserveCapacity(range.count)
         let last = entry.collection.count - 1 - range.lowerBound

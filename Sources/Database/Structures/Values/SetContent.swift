@@ -9,7 +9,7 @@ struct SetContent {
 
     /// Of an entry that holds a set.
     @inline(__always)
-    init(of entry: Entry) {
+    init(of entry: StoredKey) {
         check(entry.holds(.set), "only a set has a set's page")
         self.page =
             entry.barePage

@@ -11,7 +11,7 @@ import Base
 ///
 /// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes
 /// entries, so that there is one place where open records are told of it first (`OpenRecords`).
-package struct Entry {
+package struct StoredKey {
     /// The allocation.
     let pointer: UnsafeMutableRawPointer
 
@@ -81,7 +81,7 @@ package struct Entry {
     var mayExpire: Bool { !flags.isDisjoint(with: [.hasDeadline, .fieldDeadlines]) }
 
     @inline(__always)
-    private var keyOffset: Int { hasDeadline ? Entry.headerBytes + Entry.deadlineBytes : Entry.headerBytes }
+    private var keyOffset: Int { hasDeadline ? StoredKey.headerBytes + StoredKey.deadlineBytes : StoredKey.headerBytes }
 
     /// The key.
     @inline(__always)
@@ -96,25 +96,25 @@ package struct Entry {
     /// When the key expires, in milliseconds since 1970; nil when it does not.
     @inline(__always)
     package var deadline: Int64? {
-        hasDeadline ? pointer.load(fromByteOffset: Entry.headerBytes, as: Int64.self) : nil
+        hasDeadline ? pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self) : nil
     }
 
     /// The deadline's field, of an entry that has one.
     var deadlineField: Int64 {
         get {
             check(hasDeadline, "only an entry with a deadline has the field")
-            return pointer.load(fromByteOffset: Entry.headerBytes, as: Int64.self)
+            return pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
         nonmutating set {
             check(hasDeadline, "only an entry with a deadline has the field")
-            pointer.storeBytes(of: newValue, toByteOffset: Entry.headerBytes, as: Int64.self)
+            pointer.storeBytes(of: newValue, toByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
     }
 
     /// The entry's place in the expiry heap, of an entry that has a deadline.
     var heapIndex: Int {
-        get { pointer.load(fromByteOffset: Entry.headerBytes + 8, as: Int.self) }
-        nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: Entry.headerBytes + 8, as: Int.self) }
+        get { pointer.load(fromByteOffset: StoredKey.headerBytes + 8, as: Int.self) }
+        nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: StoredKey.headerBytes + 8, as: Int.self) }
     }
 
     // MARK: strings
@@ -213,7 +213,7 @@ package struct Entry {
 
     /// Bytes that the keyspace has counted for the collection.
     var collectionBytes: Int {
-        if let page = barePage { return Entry.allocatedBytes(page.capacity) }
+        if let page = barePage { return StoredKey.allocatedBytes(page.capacity) }
         return Unmanaged<CollectionValue>.fromOpaque(collectionField).takeUnretainedValue().accountedBytes
     }
 
@@ -223,7 +223,7 @@ package struct Entry {
     package var encodingName: StaticString {
         if !isString { return collection.encodingName }
         if flags.contains(.integer) { return "int" }
-        return flags.contains(.raw) || lengthField > Entry.embeddedBytesMax ? "raw" : "embstr"
+        return flags.contains(.raw) || lengthField > StoredKey.embeddedBytesMax ? "raw" : "embstr"
     }
 
     /// Bytes of the allocation as asked for.
@@ -237,10 +237,10 @@ package struct Entry {
     /// Allocates an entry without a value; the caller fills the word at 16.
     static func allocate(
         key: ByteView, type: ValueType, flags: Flags, capacity: Int, accessSeconds: UInt32
-    ) -> Entry {
+    ) -> StoredKey {
         check(key.count <= UInt32.max && capacity <= UInt32.max, "key and value are within their limits")
         let prefix = headerBytes + (flags.contains(.hasDeadline) ? deadlineBytes : 0)
-        let entry = Entry(pointer: .allocate(byteCount: prefix + key.count + capacity, alignment: 8))
+        let entry = StoredKey(pointer: .allocate(byteCount: prefix + key.count + capacity, alignment: 8))
         entry.pointer.storeBytes(of: UInt32(type.rawValue) | UInt32(flags.rawValue) << 4 | accessSeconds << 8, as: UInt32.self)
         entry.pointer.storeBytes(of: UInt32(key.count), toByteOffset: 4, as: UInt32.self)
         entry.version = 0
