@@ -79,6 +79,8 @@ extension Simulation {
             machine.disk.losesFilesOneIn = 0
             machine.startsToFail = 0
             machine.pausedUntil = time
+            // A loop that writes by itself goes on with its disk.
+            machine.busyUntil = min(machine.busyUntil, time)
             if machine.isUp {
                 requestTurn(machine, at: time)
             } else if machine.refusal == nil && !machine.isGone {

@@ -45,6 +45,8 @@ extension Simulation {
                 throw Violation(.reply, "client \(client.index) sent ECHO \(abbreviated(token)) and gets \(reply)")
             }
         case .setup:
+            // CLIENT TRACKING needs a login, and that a leader (docs/internals/access.md).
+            if case .keeper = client.role, isRefusal(reply) { return hangUp(client) }
             if case .error = reply { throw Violation(.reply, "client \(client.index) is greeted with \(reply)") }
         case .expirySet(let number):
             if reply == .ok {

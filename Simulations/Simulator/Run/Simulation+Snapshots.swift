@@ -115,6 +115,8 @@ extension Simulation {
             if case .lastSnapshot = client.role { lastSnapshot = SnapshotID(id) }
             return
         case .error where reply.isError("ERR 8 snapshots are open already"): return
+        // A node that gets its state back does not know the users yet.
+        case .error where reply.isError("LOADING this node came back"): return
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")
