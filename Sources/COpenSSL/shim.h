@@ -30,3 +30,10 @@ static inline const ASN1_STRING *coracle_name_uri(const GENERAL_NAMES *names, in
 }
 
 static inline long coracle_set_server_name(SSL *ssl, const char *name) { return SSL_set_tlsext_host_name(ssl, name); }
+
+// Those behind the own one in its file; NULL behind the last.
+static inline X509 *coracle_chain_certificate(SSL_CTX *context, int index) {
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(context, &chain);
+    return chain && index < sk_X509_num(chain) ? sk_X509_value(chain, index) : NULL;
+}

@@ -33,7 +33,7 @@
 
         deinit { SSL_CTX_free(context) }
 
-        /// What the system's configuration may make stricter, but not weaker.
+        /// The system's configuration may ask for a newer protocol or a higher security level; the ciphers of TLS 1.2 are these.
         private func restrict() throws(SecurityError) {
             let oldest = max(Int(TLS1_2_VERSION), SSL_CTX_ctrl(context, SSL_CTRL_GET_MIN_PROTO_VERSION, 0, nil))
             guard SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, oldest, nil) == 1,
@@ -49,7 +49,18 @@
             SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in -1 }
         }
 
-        var certificate: Certificate? { SSL_CTX_get0_certificate(context).map { Certificate(x509: $0) } }
+        /// Valid as long as its whole chain is.
+        var certificate: Certificate? {
+            guard var own = SSL_CTX_get0_certificate(context).map({ Certificate(x509: $0) }) else { return nil }
+            var index: Int32 = 0
+            while let issuer = coracle_chain_certificate(context, index).map({ Certificate(x509: $0) }) {
+                own = Certificate(
+                    names: own.names, notBefore: max(own.notBefore, issuer.notBefore),
+                    notAfter: min(own.notAfter, issuer.notAfter))
+                index += 1
+            }
+            return own
+        }
 
         func session(_ role: TLSRole, output: ByteBuffer) throws(SecurityError) -> any TLSSession {
             try OpenSSLSession(context, role, output: output)

@@ -121,7 +121,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         while !buffer.isEmpty {
             if stream.isBlocked { return .blocked }
             do throws(SecurityError) { try stream.seal(from: buffer) } catch {
-                close(socket)
+                abort(socket)
                 return .broken(reason: error.description)
             }
             let outcome = lower.send(socket, from: stream.output)
@@ -162,19 +162,28 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     }
 
     package func close(_ socket: SocketID) {
+        if endStream(socket) { lower.close(socket) }
+    }
+
+    package func closeGracefully(_ socket: SocketID, deadline: Instant) {
+        if endStream(socket) { lower.closeGracefully(socket, deadline: deadline) }
+    }
+
+    /// Closes without a word: TLS must say none after an error.
+    private func abort(_ socket: SocketID) {
         forget(socket)
         lower.close(socket)
     }
 
-    package func closeGracefully(_ socket: SocketID, deadline: Instant) {
+    /// Sends `close_notify`, without which some clients don't reconnect. False where the socket is gone.
+    private func endStream(_ socket: SocketID) -> Bool {
         let stream = stream(of: socket)
         forget(socket)
         // Records that the owner takes for unsent stay so.
-        if let stream, stream.sealedBytes == 0 {
-            stream.session.endOutput()
-            if case .broken = lower.send(socket, from: stream.output) { return }
-        }
-        lower.closeGracefully(socket, deadline: deadline)
+        guard let stream, stream.sealedBytes == 0 else { return true }
+        stream.session.endOutput()
+        if case .broken = lower.send(socket, from: stream.output) { return false }
+        return true
     }
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
@@ -199,7 +208,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             // TLS answers some messages by itself.
             if stream.output.count > 256 << 10 { throw SecurityError("it does not read what TLS answers") }
         } catch {
-            close(socket)
+            abort(socket)
             return sink.ended(socket, reason: error.description)
         }
         if !plaintext.isEmpty { sink.received(socket, plaintext.view) }
