@@ -77,6 +77,27 @@ enum CommandWork {
         self == .growth || self == .result ? size(words[1], execution) : 0
     }
 
+    /// Instructions of a command that did not go through its collections, as its words and its reply show; nil where it may have.
+    func endedEarly(_ command: Command, _ words: Arguments, reply: ByteView) -> Int? {
+        guard self == .smallestKey || self == .firstKey else { return nil }
+        let answer = reply[0] == UInt8(ascii: ":") ? parseInteger(reply.slice(1, reply.count - 3)).map { Int($0) } : nil
+        func option(_ name: StaticString) -> ByteView? {
+            (1..<words.count - 1).last { words[$0].equalsIgnoringCase(name) }.map { words[$0 + 1] }
+        }
+        switch command.fullName {
+        case "copy": return answer == 0 ? 0 : nil
+        case "sintercard", "zintercard":
+            guard let answer, answer > 0, option("limit").flatMap({ parseInteger($0) }) == Int64(answer) else { return nil }
+            return answer * words.count * 16
+        case "sort", "sort_ro":
+            guard let pattern = option("by"), pattern.firstIndex(of: UInt8(ascii: "*")) == nil, option("limit") != nil else {
+                return nil
+            }
+            return (answer ?? 0) * 16
+        default: return nil
+        }
+    }
+
     private func size(_ key: ByteView, _ execution: Execution) -> Int {
         guard let entry = execution.keyspace.find(key) else { return 0 }
         return entry.isString ? entry.stringCount / 32 : entry.elementCount * 16

@@ -14,7 +14,9 @@ struct ScriptLimits: Equatable {
     var bytes = 256 << 20
 
     /// Version 3 begins. Scripts can be killed from now on, and one that is stopped halfway leaves its writes: the limit becomes a last resort.
-    mutating func raiseDefault() { if instructions == ScriptLimits().instructions { instructions = 2_000_000_000 } }
+    mutating func raiseDefault() {
+        if instructions >= ScriptLimits().instructions { instructions = max(instructions, 2_000_000_000) }
+    }
 
     private static func access(_ field: inout Int, _ value: Int?) -> Int {
         if let value { field = value }

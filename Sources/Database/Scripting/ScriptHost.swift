@@ -232,7 +232,7 @@ final class ScriptHost {
         execution.scriptMeter.work = work == .none ? 0 : work.before(command, arguments, execution)
         execution.call(command, arguments.views, reply: version == .two ? writers.two : writers.three)
         commandCost = 120
-        if !command.flags.contains(.fast) || reply.count > 256 { count(work, execution) }
+        if !command.flags.contains(.fast) || reply.count > 256 { count(work, of: command, execution) }
         execution.deliveries.called(
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
             by: execution.isRead ? nil : execution.item.owner)
@@ -240,7 +240,8 @@ final class ScriptHost {
     }
 
     /// Counts the work of the command that was carried out. Before version 3 it counts for the slice alone.
-    private func count(_ kind: CommandWork, _ execution: Execution) {
+    private func count(_ kind: CommandWork, of command: Command, _ execution: Execution) {
+        if let less = kind.endedEarly(command, arguments, reply: reply.view) { execution.scriptMeter.work = less }
         let type = reply.view[0]
         // SORT may fail at its last element, whereas LCS refuses what would take too long.
         if type != UInt8(ascii: "-") || kind != .pairsOfBytes {

@@ -95,7 +95,10 @@ import Testing
         #expect(machine.run(["EVAL", fill, "0"]) == ":0\r\n")
         machine.run("KV.SET-PARAMETER script-max-instructions 10000")
         machine.scriptSlice = 8_000
-        let cheap = ["get t", "lpos l 1", "bitcount b 0 9", "setbit b 1 0", "scan 0 match x"]
+        let cheap = [
+            "get t", "lpos l 1", "bitcount b 0 9", "setbit b 1 0", "scan 0 match x", "sintercard 2 s s limit 1",
+            "sort l by nosort limit 0 1", "copy s l",
+        ]
         for command in cheap + [
             "keys *x", "scan 0 match x count 999", "sscan s 0 match x count 999", "lpos l x", "lrem l 0 x", "lrem l -1 x",
             "linsert l before x y", "sintercard 2 s s", "sdiff s s", "zunionstore u 1 z", "zrangestore u z 0 -1",
