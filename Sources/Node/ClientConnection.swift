@@ -108,6 +108,8 @@ final class ClientConnection {
     var isNoTouch = false
     /// It is shown what the other clients send (MONITOR).
     var isMonitor = false
+    /// The client sends nothing more; it may be gone.
+    var hasInputEnded = false
     /// Closed as soon as the output has left; nothing more is read.
     var isClosing = false
     /// The driver was told to close it behind its output.

@@ -58,6 +58,7 @@ extension Node {
     func clientInputEnded(_ connection: ConnectionID) {
         halfClosed.append(connection)
         guard let client = clients[connection.rawValue] else { return }
+        client.hasInputEnded = true
         if client.isBlocked { closeBlocked(client) }
     }
 

@@ -137,7 +137,9 @@ extension Node {
         // Whoever waits to dial this node has dialled by then, and said hello.
         let end = now.instant + options.dialRetryMax + options.raft.electionTimeoutMax
         group.raft.reserve(votesUntil: isNew ? .never : end, acknowledgementsUntil: end)
-        if isNew { log(.notice, "the directory is new: a new cluster begins when all of its \(peers.count + 1) nodes have met") }
+        if isNew && options.damagedFiles == nil {
+            log(.notice, "the directory is new: a new cluster begins when all of its \(peers.count + 1) nodes have met")
+        }
     }
 
     /// Another member was heard, and it remembers nothing that this node forgot.

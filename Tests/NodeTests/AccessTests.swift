@@ -54,6 +54,18 @@ private struct Client {
         #expect(digests.allSatisfy { $0 == digests[0] })
     }
 
+    @Test func loginsOfClientsThatLeftHoldNobodyUp() throws {
+        let (cluster, leader) = try start()
+        #expect(Client(cluster, leader)("ACL SETUSER app on >new") == "+OK")
+        let gone = (0..<30).map { _ in Client(cluster, leader) }
+        for client in gone {
+            client.send("AUTH app old")
+            client.machine.node?.handle(.clientInputEnded(client.id), now: cluster.now, into: &client.machine.effects)
+        }
+        #expect(Client(cluster, leader)("AUTH app new", milliseconds: 300) == "+OK")
+        #expect(gone.allSatisfy { $0.isClosed })
+    }
+
     @Test func usersOutliveLeadersAndLogs() throws {
         let (cluster, leader) = try start()
         let admin = Client(cluster, leader + 1)
@@ -83,7 +95,8 @@ private struct Client {
         for command in [
             "ACL SETUSER u on >hush1 >hush2 <hush2", "ACL SETUSER u hush", "ACL SETUSER u (>hush)", "CONFIG SET requirepass hush",
             "CONFIG SET requirepass hush timeout x", "AUTH hush", "HELLO 2 AUTH u hush AUTH default hush", "KV.ONCE 1 AUTH hush",
-            "KV.ONCE 2 ACL SETUSER u >hush", "KV.SET-PARAMETER requirepass hush", "MIGRATE h 1 k 0 1 AUTH2 u hush",
+            "KV.ONCE 2 ACL SETUSER u >hush", "KV.ONCE 3 KV.ONCE 4 AUTH hush", "KV.SET-PARAMETER requirepass hush",
+            "MIGRATE h 1 k 0 1 AUTH2 u hush",
             "ACL DRYRUN u AUTH hush",
         ] {
             admin("INCR n;\(command);INCR n;MULTI;\(command);EXEC")
@@ -255,6 +268,10 @@ private struct Client {
             try Users(text: ByteView("# ours\nuser a on\nuser b on hush\n"), path: "f")
         }
         #expect(error?.description == "f:3: rule 2: Syntax error")
+    }
+
+    @Test func aSelectorThatCouldNotBeReadAgainIsRefused() {
+        #expect(throws: AccessError.self) { try Users(text: ByteView("user x on nopass (+get ~f(*))\n"), path: "f") }
     }
 
     /// Whatever is accepted has to be read again from a record: else a state file would not load.

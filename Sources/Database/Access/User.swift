@@ -39,7 +39,11 @@ struct UserRules: Sendable {
             passwords.remove(at: place)
         case (_, "(") where rule.last == UInt8(ascii: ")"):
             var selector = Selector(context)
-            for word in rule.dropFirst().dropLast().split(separator: 0x20) { try selector.apply(Array(word), context.table) }
+            for word in rule.dropFirst().dropLast().split(separator: 0x20) {
+                // Written into a file, it would close the selector.
+                if word.last == UInt8(ascii: ")") { throw .syntax }
+                try selector.apply(Array(word), context.table)
+            }
             selectors.append(selector)
         default: try selectors[0].apply(rule, context.table)
         }

@@ -37,7 +37,11 @@ extension Node {
         if isConfirmed(connection) { settleLogin(connection) }
         let credentials = connection.transaction == nil ? credentials(of: local) : nil
         if let credentials, let next = access.throttle.nextAttempt(of: source(of: credentials, connection)), now.instant < next {
-            return lookAgain(at: connection, next)
+            // Clients that gave up would heap up in front of the right password.
+            guard connection.hasInputEnded && connection.isIdle else { return lookAgain(at: connection, next) }
+            replyError(connection, "ERR too many wrong passwords from this host, try again")
+            closeAfterOutput(connection)
+            return .taken
         }
         if !connection.login.isAccepted { return admitNewcomer(connection, command, credentials) }
         if (credentials != nil || local == .aclSave) && !isConfirmed(connection) { return awaitOrGiveUp(connection, command) }

@@ -32,7 +32,7 @@ extension Node {
         let first = command.access == .once ? 2 : 3
         guard let outer = CommandTable.standard.find(arguments[first]), first + 1 < arguments.count else { return false }
         let inner = CommandTable.standard.find(arguments[first + 1], in: outer) ?? outer
-        return mayHoldSecrets[inner.index] && inner.access != .setParameter && inner.access != .once
+        return mayHoldSecrets[inner.index] && inner.access != .setParameter && (inner.access != .once || command.access == .once)
     }
 
     /// Sees to it that the command in `arguments` brings no password into the log. Nil where it goes its usual way.
