@@ -33,6 +33,8 @@ extension DataDirectory {
                     throw steps.failure(name, "move")
                 }
             }
+            // With it `kvctl log inspect` reads them. Not every file system has links.
+            _ = linkat(descriptor, NodeIdentity.fileName.text, descriptor, "\(moving)/\(NodeIdentity.fileName.text)", 0)
             try Directories.sync("\(path)/\(moving)")
             try steps.syncDirectory(FileName(moving), operation: "move")
             try steps.rename(from: FileName(moving), to: FileName(DataDirectory.damagedName))

@@ -13,6 +13,9 @@ extension Startup {
             print(
                 "ok: node \(node.id) of \(MemberList(node.members.map(\.id))), clients at \(options.clientAddress), peers at "
                     + "\(options.peerAddress), \(hasData ? "its data" : "no data yet") in \(options.dataPath)")
+            if node.members.count == 1 {
+                print("note: without peers, and with an empty directory, this node is a cluster of its own")
+            }
             return 0
         } catch let problem as Options.Problem {
             ProcessInformation.complain("Error: \(problem.message)\n")
@@ -24,6 +27,14 @@ extension Startup {
 
     private func checkAddresses() throws {
         let addresses = [options.clientAddress, options.peerAddress, options.webAddress, options.plainAddress].compactMap { $0 }
+        let members = options.node.members.map(\.address)
+        for address in members
+        where members.count(where: { $0 == address }) > 1
+            || address == "\(options.clientAddress)" && options.clientAddress.port != 0
+                && options.clientAddress != options.peerAddress
+        {
+            throw Options.Problem(message: "peers names \(address), which is another node's address or the one for clients")
+        }
         for address in addresses {
             if address.port != 0 && addresses.count(where: { $0 == address }) > 1 {
                 throw Options.Problem(message: "\(address) is to be listened on twice: each purpose needs a port of its own")

@@ -53,6 +53,11 @@ struct Startup {
         let node = try recoverOrRepair(identity, from: directory, into: &effects)
         directory.endRecovery()
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
+        if given.ids.count == 1 && node.raft.configuration.members.count > 1 {
+            logger.log(
+                .warning, "give this node --peers: if it ever starts with an empty directory, it would begin a cluster of its own"
+            )
+        }
         let statistics = node.driverStatistics
         let disk = try DiskQueue(directory: directory, mode: options.diskMode, probe: probe, statistics: statistics)
         let backend = SecureBackend(
@@ -140,7 +145,10 @@ struct Startup {
                     .error, "files were damaged here before, and are still in '\(place)': the node does not repair itself twice")
                 throw error
             }
-            logger.log(.error, "\(error); remove '\(place)' when this node votes again, and check its disk")
+            logger.log(
+                .error,
+                "\(error); remove '\(place)' when this node votes again, and check its disk. "
+                    + "If the cluster has no majority without it any more, restore a snapshot")
         }
         try directory.setDamagedFilesAside()
         options.node.damagedFiles = place

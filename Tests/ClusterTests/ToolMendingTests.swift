@@ -97,6 +97,7 @@ extension ClusterTests {
             try damage(2, of: cluster)
             #expect(try cluster.up().ending == .exited(0))
             #expect(files.fileExists(atPath: "\(cluster.data)/node-2/damaged/log-0000000000000001"))
+            #expect(files.fileExists(atPath: "\(cluster.data)/node-2/damaged/identity"))
             try eventually("node 2 votes") { try cluster.run("transfer-leader", "--to", "2").ending == .exited(0) }
             for number in 0..<20 { #expect(try cluster.expect("getset", "key:\(number)", "other").contains("value")) }
             try cluster.expect("cluster", "down")
@@ -127,6 +128,17 @@ extension ClusterTests {
             for node in 1...3 { try files.removeItem(atPath: "\(new.data)/node-\(node)") }
             let empty = try new.run("cluster", "up", "--detach")
             #expect(empty.ending == .exited(1) && empty.errors.contains("has had data"), "\(empty)")
+        }
+
+        @Test func aClusterWithAPasswordIsStartedWithoutIt() throws {
+            let cluster = try ToolCluster()
+            try cluster.up()
+            try cluster.expect("config", "set", "requirepass", "secret")
+            try cluster.expect("cluster", "down")
+            let up = try cluster.up()
+            #expect(up.ending == .exited(0) && up.errors.contains("--password-file"), "\(up)")
+            #expect(try cluster.expect("--password", "secret", "set", "key", "1").contains("OK"))
+            try cluster.expect("cluster", "down")
         }
 
         @Test func whoWaitsOrErrsIsToldWhy() throws {

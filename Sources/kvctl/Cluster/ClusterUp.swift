@@ -178,6 +178,12 @@ struct ClusterUp {
                 throw Failure(lost.map(\.words).joined(separator: "\n"))
             }
             let status = ClusterStatus.gather(directory, cluster, timeout: .milliseconds(300))
+            // Whether they have a leader can't be seen, and is no reason to stop them.
+            let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
+            if let first = advice.first, advice.count >= processes.count {
+                Console.error("the nodes run, and refuse to say how they are. \(first)\n")
+                return status
+            }
             let isLate = deadline < monotonicNow()
             if let leader = status.leader, (leader.number("commit-index") ?? 0) > 0 {
                 let following = status.nodes.count { $0.number("leader") == Int64(leader.id) }

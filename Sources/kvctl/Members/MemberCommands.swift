@@ -80,7 +80,7 @@ enum MemberCommands {
         let isShown = !values[Tool.json]
         if isShown {
             Console.output(
-                "node \(id) is a member, and learns as soon as it runs. Start it on its machine, with a directory and addresses of its own:\n\n    \(start)\n\n"
+                "node \(id) is a member, and learns as soon as it runs. Start it on its machine, with a directory and addresses of its own, and the options for TLS or a secret that the others have:\n\n    \(start)\n\n"
             )
         }
         let seconds = values[ifGiven: Tool.memberWait] ?? usually

@@ -32,6 +32,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
     func status() throws(Failure) -> NodeStatus {
         let address = try chosen()
         do throws(Failure) { return try NodeStatus(of: address) } catch {
+            if let advice = NodeStatus.accessAdvice(error.message) { throw Failure("\(error.message)\n\(advice)") }
             if addresses.count > 1 { throw error }
             throw Failure("\(error.message). Name another node of the cluster, or several: --server HOST:PORT,HOST:PORT")
         }

@@ -77,6 +77,14 @@ package struct NodeStatus: Equatable, Sendable {
         if let reason = text("standing-reason") { self.reason = "without a vote until it has its state back: \(reason)" }
     }
 
+    /// What to do when a node has answered, but refuses this tool; nil for any other `reason`.
+    static func accessAdvice(_ reason: String) -> String? {
+        if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {
+            return "Log in with --user and --password-file, or KVCTL_USER and KVCTL_PASSWORD"
+        }
+        return reason.contains("TLS") || reason.contains("certificate") ? "See --tls-ca-file, and KVCTL_TLS_CA_FILE" : nil
+    }
+
     /// What a server says of itself.
     ///
     /// - Throws: when it does not answer, or is no kvd.
