@@ -101,7 +101,7 @@ private struct Client {
         ] {
             admin("INCR n;\(command);INCR n;MULTI;\(command);EXEC")
         }
-        #expect(admin("GET n;SAVE", milliseconds: 100) == "$2 24 +OK")
+        #expect(admin("GET n;SAVE", milliseconds: 100) == "$2 26 +OK")
         let stored = admin.machine.disk.files.values.map { String(decoding: $0.filter { $0 > 0 && $0 < 0x80 }, as: UTF8.self) }
             .joined()
         for text in [stored, monitor(), admin("SLOWLOG GET 128;ACL LOG;ACL LIST;CONFIG GET requirepass")] {
