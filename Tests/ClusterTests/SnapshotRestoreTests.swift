@@ -173,7 +173,8 @@ extension ClusterTests {
 
         @Test(.enabled(if: Programs.canMount, "needs a mount namespace of its own (unshare -m)"))
         func fullDiskInTheMiddleLeavesNothingAndHarmsNobody() throws {
-            let disk = try SmallDisk(megabytes: 48)
+            // So large that the node is never short of room before its time, and writes no file by itself.
+            let disk = try SmallDisk(megabytes: 96)
             let options = TestCluster.Options(wrappers: [3: disk.wrapper], dataPaths: [3: "\(disk.path)/data"])
             try TestCluster.run(options) { cluster in
                 let client = try cluster[1].connect()
@@ -196,16 +197,14 @@ extension ClusterTests {
                 #expect(try Run(small.wrapper + ["ls", "-A", small.path]).output.isEmpty)
 
                 // On a node's side: its part is missing, the node and the others go on.
-                try disk.run(
-                    "free=$(df -m --output=avail '\(disk.path)' | tail -1); head -c $(((free - 3) * 1048576)) /dev/zero > '\(disk.path)/filler'"
-                )
+                try disk.shrink(leavingMegabytes: 3)
                 let place = "\(cluster.directory.path)/partial"
                 let partial = try take(["--node", "1", "--timeout", "4000", place])
                 #expect(
                     partial.ending == .exited(1) && partial.output.contains("node 3: could not record its state"), "\(partial)")
                 #expect(try Run([Programs.tool, "snapshot", "verify", place]).ending == .exited(0))
                 #expect(try client.call("SET", "after", "1") == .ok)
-                try disk.free()
+                try disk.resize(megabytes: 96)
                 try cluster.waitUntilReady()
                 try cluster.expectHealthy("after the disks were full")
                 let whole = try take(["--node", "3", "\(cluster.directory.path)/whole"])

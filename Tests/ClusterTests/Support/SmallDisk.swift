@@ -38,4 +38,11 @@ final class SmallDisk: Sendable {
     func fill() throws { try run("cat /dev/zero > '\(path)/filler-rest' 2>/dev/null || true") }
     /// Gives it back.
     func free() throws { try run("rm -f '\(path)'/filler*") }
+
+    /// Takes space away in one step. A node that sees it dwindle writes a state file, and would race with a filler for the rest.
+    func shrink(leavingMegabytes left: Int) throws {
+        try run("mount -o remount,size=$(($(df -k --output=used '\(path)' | tail -1) + \(left << 10)))k '\(path)'")
+    }
+
+    func resize(megabytes: Int) throws { try run("mount -o remount,size=\(megabytes)m '\(path)'") }
 }
