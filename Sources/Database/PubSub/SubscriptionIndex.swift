@@ -16,6 +16,8 @@ struct SubscriptionIndex {
     private var topics: [UInt64: Topic] = [:]
     private var lastNumber: UInt64 = 0
     private var clients: [ClientReference: Listening] = [:]
+    /// How many of them each node has: a leader asks in every turn while a node is away.
+    private var countByNode: [NodeID: Int] = [:]
     /// Patterns in order of their bytes: every published message is held against all of them.
     private(set) var patterns: [Topic] = []
     /// Topics by kind.
@@ -58,6 +60,7 @@ struct SubscriptionIndex {
             topicCounts[kind] += 1
             if kind == .pattern { patterns.insert(topic, at: place(of: name)) }
         }
+        if clients[client] == nil { countByNode[client.owner, default: 0] += 1 }
         clients[client, default: Listening()].topics[topic.number] = topic
         clients[client, default: Listening()].counts[kind] += 1
         count += 1
@@ -70,7 +73,10 @@ struct SubscriptionIndex {
         guard let topic = find(kind, name), topic.remove(client) else { return false }
         clients[client]?.topics[topic.number] = nil
         clients[client]?.counts[kind] -= 1
-        if clients[client]?.topics.isEmpty == true { clients[client] = nil }
+        if clients[client]?.topics.isEmpty == true {
+            clients[client] = nil
+            countByNode[client.owner, default: 0] -= 1
+        }
         count -= 1
         byteCount -= name.count
         if topic.listeners.isEmpty { drop(topic) }
@@ -129,7 +135,7 @@ struct SubscriptionIndex {
     }
 
     /// Whether a client of a node listens to anything.
-    func hasAny(of owner: NodeID) -> Bool { clients.keys.contains { $0.owner == owner } }
+    func hasAny(of owner: NodeID) -> Bool { countByNode[owner, default: 0] > 0 }
 
     /// The clients of a node's runs before one, ascending.
     func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
