@@ -71,6 +71,7 @@ extension Group {
         node.readsServed?.append((batch.since, machine.appliedIndex))
         let bytes = batch.bytes.view
         while batch.served < batch.reads.count && !machine.isSuspended {
+            if batch.served % StateMachine.warmedKeysMax == 0, batch.reads.count > 1 { warmKeys(of: batch) }
             let read = batch.reads[batch.served]
             batch.served += 1
             guard let connection = node.clients[read.connection.rawValue] else { continue }
@@ -80,6 +81,19 @@ extension Group {
             } else {
                 serve(connection, database: read.database, of: batch)
             }
+        }
+    }
+
+    /// Looks ahead at the keys of the next reads.
+    private func warmKeys(of batch: ReadQueue.Batch) {
+        var (reader, reads) = (ByteReader(batch.bytes.view), batch.reads[batch.served...].makeIterator())
+        machine.warmKeys {
+            guard let read = reads.next() else { return nil }
+            reader.offset = read.offset
+            guard read.argumentCount > 1, let name = reader.variable(), reader.bytes(Int(name)) != nil,
+                let length = reader.variable(), let key = reader.bytes(Int(length))
+            else { return (read.database, .empty) }
+            return (read.database, key)
         }
     }
 

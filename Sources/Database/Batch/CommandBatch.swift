@@ -184,27 +184,29 @@ package enum CommandBatch {
             user: user)
     }
 
-    /// Steps over an item and returns its database and its first argument behind the name, where most commands have their
-    /// key; nil at the end, or where there is none.
-    package static func skipItem(_ reader: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
+    /// Steps over an item and returns its database and the argument that is its key as a rule: the first behind the name, or the third of
+    /// EVAL, FCALL and their like. Nil at the end, and where the item has no arguments or many.
+    static func skipItem(_ reader: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
         guard reader.offset < end, let (first, _) = itemStart(&reader), reader.variable() != nil,
-            let count = reader.variable(), count > 1, count <= 8
+            let count = reader.variable(), count > 1, count <= 12
         else { return nil }
         var skipped = 0
-        var keyOffset = 0
-        var keyCount = 0
+        var (key, scriptKey) = ((offset: 0, count: 0), (offset: 0, count: 0))
         for index in 0..<Int(count) {
             guard let length = reader.variable(), length < 1 << 30 else { return nil }
-            if index == 1 {
-                keyOffset = skipped
-                keyCount = Int(length)
-            }
+            if index == 1 { key = (skipped, Int(length)) }
+            if index == 3 { scriptKey = (skipped, Int(length)) }
             skipped += Int(length)
         }
         guard skipped <= end - reader.offset else { return nil }
-        let key = reader.view.slice(reader.offset + keyOffset, keyCount)
+        let words = reader.view.slice(reader.offset, skipped)
+        if count > 3, key.offset >= 4, case let name = words.slice(0, 4),
+            name.equalsIgnoringCase("eval") || name.equalsIgnoringCase("fcal")
+        {
+            key = scriptKey
+        }
         reader.offset += skipped
-        return (Int(first & 0xF), key)
+        return (Int(first & 0xF), words.slice(key.offset, key.count))
     }
 
     /// Whether a batch that came from another node, header and items and nothing else, is well-formed. A leader proposes no

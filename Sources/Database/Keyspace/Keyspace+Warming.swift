@@ -37,7 +37,7 @@ struct KeyWarmer {
             // The first slot is the right one as a rule, or one of the next; further ones are left to the command.
             var address = slots[index]
             entries[index] = 0
-            for _ in 0..<4 {
+            for _ in 0..<KeyWarmer.slotsMax {
                 let slot = Subtable.slot(at: address)
                 if slot == 0 || slot >> 48 > tags[index] { break }
                 if slot >> 48 == tags[index], let entry = UnsafeRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)) {
@@ -62,6 +62,8 @@ struct KeyWarmer {
         count = 0
     }
 
+    /// Fewer than a subtable has behind its last home.
+    private static let slotsMax = 24
     private static let lineBytes = 64
     /// So much of an entry is touched.
     private static let bytesMax = 256

@@ -42,6 +42,8 @@ package final class StateMachine {
         var batchIsOver = false
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
+        /// The keys of the items before this offset were looked ahead at.
+        var warmedEnd = 0
     }
 
     /// Expired keys that the end of one entry removes.
@@ -82,7 +84,7 @@ package final class StateMachine {
     @exclusivity(unchecked) var host: (any TransactionHost)?
 
     @exclusivity(unchecked) var table: CommandTable
-    private var warmer = KeyWarmer()
+    var warmer = KeyWarmer()
 
     /// An empty state.
     ///
@@ -131,9 +133,7 @@ package final class StateMachine {
             return false
         }
         check(!entry.itemIsOpen && !execution.isSuspended, "every item is executed")
-        if let batch = entry.batch, entry.batchItems % KeyWarmer.window == 0, batch.count - entry.batchItems > 1 {
-            warm(entry)
-        }
+        if entry.reader.offset >= entry.warmedEnd { warm(&entry) }
         pieces.executed()
         while let found = StateMachine.advance(
             &entry, arguments, &sessions, &pieces, &execution.statistics, &runsBegun)
@@ -161,16 +161,6 @@ package final class StateMachine {
     private func forgetEarlierRuns() {
         for run in runsBegun where !isPlanted("keepEarlierRuns") { runsOver(of: run.owner, before: run.incarnation) }
         runsBegun.removeAll()
-    }
-
-    /// Looks ahead at the keys of the next items.
-    private func warm(_ entry: OpenEntry) {
-        var reader = entry.reader
-        for _ in 0..<KeyWarmer.window {
-            guard let (database, key) = CommandBatch.skipItem(&reader, end: entry.batchEnd) else { break }
-            warmer.note(key, in: execution.keyspaces[database])
-        }
-        warmer.warm()
     }
 
     /// The next item that is neither repeated nor early nor of a run that is over; nil at the end.

@@ -54,6 +54,7 @@ extension StateMachine {
     private func carryOut(_ item: TransactionItem.Reader, behind done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
         for number in done..<item.commands {
+            if number % KeyWarmer.window == 0 { warm(item, from: first) }
             let count = item.next()
             innerArguments.take(arguments.views, from: first, count: count)
             first += count
