@@ -15,6 +15,7 @@
 #include <netinet/tcp.h>
 #include <nss.h>
 #include <pthread.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/auxv.h>
 #include <sys/epoll.h>
@@ -55,6 +56,12 @@ static inline int coracle_epoll_wait_nanoseconds(int epoll, struct epoll_event *
     errno = ENOSYS;
     return -1;
 #endif
+}
+
+/// ppoll(2) with a timeout in nanoseconds.
+static inline int coracle_poll_nanoseconds(struct pollfd *descriptors, int count, long long timeout) {
+    struct timespec limit = {.tv_sec = timeout / 1000000000, .tv_nsec = timeout % 1000000000};
+    return (int)syscall(SYS_ppoll, descriptors, (long)count, &limit, (void *)0, (size_t)0);
 }
 
 // Bits and flags as plain numbers: the importer makes enumerations of some and loses others.

@@ -205,12 +205,19 @@ package struct Raft: Sendable {
         emitWrite()
         emitCommitted()
         log.endSharing()
-        log.evict(through: min(appliedIndex, durableIndex), bytesMax: options.cacheBytesMax)
+        evictEntries()
         effects.removeAll()
         swap(&effects, &pending)
     }
 
     // MARK: Parts
+
+    private mutating func evictEntries() {
+        var done = min(appliedIndex, durableIndex)
+        log.evict(through: done, bytesMax: options.cacheBytesMax)
+        if role == .leader { for position in progress.indices { done = min(done, progress[position].matchIndex) } }
+        log.evict(through: done, bytesMax: options.spareCacheBytesMax)
+    }
 
     /// Takes the time as it is given; it never goes back.
     mutating func advance(_ now: Now) {

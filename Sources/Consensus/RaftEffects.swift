@@ -41,13 +41,13 @@ package struct RaftEffects: Sendable {
 
     /// Empties everything and keeps the memory.
     package mutating func removeAll() {
-        messages.removeAll(keepingCapacity: true)
+        messages.clear()
         persist = nil
-        committed.removeAll(keepingCapacity: true)
-        readable.removeAll(keepingCapacity: true)
-        failedReads.removeAll(keepingCapacity: true)
-        loads.removeAll(keepingCapacity: true)
-        installs.removeAll(keepingCapacity: true)
+        committed.clear()
+        readable.clear()
+        failedReads.clear()
+        loads.clear()
+        installs.clear()
         statusChanged = false
         becameLeader = false
         membersChanged = false

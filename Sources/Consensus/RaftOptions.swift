@@ -34,6 +34,8 @@ package struct RaftOptions: Sendable {
     /// Bytes of entries kept in memory for peers that lag. Entries that are not yet applied, durable and committed stay
     /// in memory beyond it.
     package var cacheBytesMax = 64 << 20
+    /// Of those, bytes that no peer is known to lack: for the next leader's first appends. Few, so that new entries get memory that was just in use.
+    package var spareCacheBytesMax = 2 << 20
     /// Payload bytes appended and not yet committed above which `propose` answers `.overloaded`.
     package var uncommittedBytesMax = 64 << 20
     /// Bugs planted on purpose, to prove that the checkers see them. Empty in production.

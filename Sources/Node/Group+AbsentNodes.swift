@@ -53,7 +53,7 @@ extension Group {
     /// When the leader has to say next that a node is absent.
     var absenceDeadline: Instant {
         var deadline = Instant.never
-        if !canServe { return deadline }
+        if !isAnybodyAway || !canServe { return deadline }
         for peer in node.peers where peer.unlinkedSince != nil { deadline = min(deadline, absenceDue(peer) ?? .never) }
         for peer in node.departed { deadline = min(deadline, min(absenceDue(peer) ?? .never, endDue(peer) ?? .never)) }
         return deadline
@@ -87,7 +87,7 @@ extension Group {
 
     /// Says of nodes that were without a link for too long that they are absent.
     func lookAfterAbsentNodes() {
-        guard canServe else { return }
+        guard isAnybodyAway, canServe else { return }
         for index in node.peers.indices where isAbsenceDue(node.peers[index]) {
             node.peers[index].toldAbsentAt = node.now.instant
             let peer = node.peers[index].id
@@ -104,6 +104,11 @@ extension Group {
             node.departed[index].toldAbsentAt = node.now.instant
             tell(.nodeRemoved, UInt64(node.departed[index].id.rawValue))
         }
+    }
+
+    private var isAnybodyAway: Bool {
+        let peers = node.peers
+        return !node.departed.isEmpty || peers.indices.contains { peers[$0].unlinkedSince != nil }
     }
 
     private func isAbsenceDue(_ peer: PeerState) -> Bool { absenceDue(peer).map { $0 <= node.now.instant } ?? false }

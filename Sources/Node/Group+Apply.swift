@@ -73,7 +73,7 @@ extension Group {
                 machine.execute(reply: nobody)
             }
             if machine.isSuspended { return true }
-            if item.kind == .notice && !followVersion() { return false }
+            if case .notice = item.kind, !followVersion() { return false }
             if !deliveries.isEmpty || !node.caches.readsWithin.isEmpty { node.deliver(by: item) }
             return true
         }
@@ -101,7 +101,7 @@ extension Group {
         if let tracking = connection.tracking, case .command(let command) = machine.resolution {
             node.noteKeysRead(tracking, connection, command, machine.arguments)
         }
-        if item.kind == .transaction {
+        if case .transaction = item.kind {
             node.beginOwnTransaction(connection, item.number, discards: writer.discards)
             machine.execute(reply: writer, host: node)
         } else {
@@ -114,7 +114,7 @@ extension Group {
     /// A command of this node's client was carried out, whose reply stands in the output from `before` on.
     func finishOwn(_ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from before: Int) {
         let (node, machine): (Node, StateMachine) = (node, machine)
-        if item.kind == .transaction {
+        if case .transaction = item.kind {
             node.endOwnTransaction()
         } else if let tracking = connection.tracking, case .command(let command) = machine.resolution {
             node.noteKeysOfScript(tracking, connection, command, machine.arguments, from: 0)

@@ -90,7 +90,7 @@ final class Group {
     var ordering = ScriptOrdering()
     /// Clients that may have their postponed reads then.
     var awaitingScript: Set<ConnectionID> = []
-    var files = StateFiles()
+    let files = StateFiles()
     /// DEBUG RELOAD in progress, or waiting for a state file that reaches this entry.
     var selfCheck: SelfCheck?
     var reload: (connection: ConnectionID, index: LogIndex)?

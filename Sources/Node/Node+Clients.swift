@@ -226,6 +226,7 @@ extension Node {
         beginReply(connection)
         connection.lastCommandAt = now.instant
         connection.lastCommandName = command.fullName
+        servedDirectlyAt = now.instant
         let (errors, before) = (statistics.errorReplies, connection.output.count)
         runLocal(command, connection)
         // Counted and shown when it is done: CONFIG RESETSTAT counts itself, and RESET is not shown to who monitors no more.
@@ -395,6 +396,7 @@ extension Node {
         }
         if connection.readsInFlight >= options.limits.clientProposalsMax { return .mustWait }
         noteCommand(connection, command)
+        servedDirectlyAt = now.instant
         group.gatherRead(connection)
         return .taken
     }

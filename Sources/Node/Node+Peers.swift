@@ -24,16 +24,16 @@ extension Node {
         return max(peer.dialAt, since + options.forlornAfter)
     }
 
-    func peerPosition(_ peer: NodeID) -> Int? { peers.firstIndex { $0.id == peer } }
+    func peerPosition(_ peer: NodeID) -> Int? { peers.indices.first { peers[$0].id == peer } }
 
     // MARK: dialling
 
     /// Dials whom it is time to dial.
     func dialPeers() {
         if !maySpeak || shutdown != nil { return }
-        for index in peers.indices {
+        for index in peers.indices where peers[index].link == nil {
             let peer = peers[index]
-            if peer.link != nil || peer.isDialling || dialDue(peer) > now.instant { continue }
+            if peer.isDialling || dialDue(peer) > now.instant { continue }
             peers[index].isDialling = true
             effects.dial.append(peer.id)
         }
@@ -105,6 +105,7 @@ extension Node {
 
     /// Closes links that have not introduced themselves in time.
     func closeSilentLinks() {
+        if links.values.allSatisfy(\.isOpen) { return }
         for link in links.values.filter({ !$0.isOpen && !$0.isClosing && $0.openedAt + Node.helloTimeout <= now.instant })
             .sorted(by: { $0.id < $1.id })
         {
@@ -248,7 +249,7 @@ extension Node {
             let consumed = takeFrames(link, link.input.view)
             if links[link.id.rawValue] != nil {
                 link.input.consume(consumed)
-                if link.input.isEmpty { link.input.removeAll() }
+                if link.input.isEmpty { link.input.removeAll(keeping: link.isOpen ? 1 << 20 : 1 << 16) }
             }
         }
         noteSignOfLife(link)

@@ -14,6 +14,7 @@ extension Node {
         if !connection.isIdle { return .mustWait }
         beginReply(connection)
         noteCommand(connection, command)
+        servedDirectlyAt = now.instant
         let receivers = group.machine.publishVolatile(arguments[1], arguments[2], isShard: isShard)
         connection.writer.integer(receivers)
         noteAnswered(command.index, arguments, connection, taken: now.instant)

@@ -125,6 +125,8 @@ package final class Node {
     var now: Now
     var random: RandomGenerator
     var isTurnWanted = false
+    /// When a command was last taken that does not go through the log.
+    var servedDirectlyAt = Instant(nanoseconds: 0)
     /// Work counted by the end of the last turn, and how fast what is behind it goes.
     var workBefore: UInt64 = 0
     var pace: BackgroundPace
@@ -136,7 +138,7 @@ package final class Node {
     /// What has to be on disk before the node speaks again and is not there yet (`Node+Standing`).
     var awaitedStandings = 0
     /// Whether the node may send anything, and take commands.
-    var maySpeak: Bool { isIncarnationDurable && awaitedStandings == 0 }
+    package var maySpeak: Bool { isIncarnationDurable && awaitedStandings == 0 }
     /// What this node's disk held at the start of the run, or when the others had given it back its state.
     var recollection: Recollection
     /// How far the disk knew entries to be committed when this run began.
@@ -303,11 +305,13 @@ package final class Node {
 
     /// The deadlines of what the node does only once its incarnation is on disk.
     private var nextDeadlineOfSpeaking: Instant {
-        var deadline = min(min(group.raftDeadline, participant.nextDeadline), presenceAt)
+        var deadline = min(min(group.raftDeadline, snapshotDeadline), presenceAt)
         if let shutdown {
             deadline = min(deadline, shutdown.deadline)
         } else {
-            for peer in peers where peer.link == nil && !peer.isDialling { deadline = min(deadline, dialDue(peer)) }
+            for index in peers.indices where peers[index].link == nil && !peers[index].isDialling {
+                deadline = min(deadline, dialDue(peers[index]))
+            }
         }
         if configuration.timeoutSeconds > 0 && !clients.isEmpty {
             deadline = min(deadline, idleCheckedAt + .milliseconds(1000))
@@ -320,6 +324,10 @@ package final class Node {
         if let refusal = group.refusalOfWaitingReadsAt { deadline = min(deadline, refusal) }
         return deadline
     }
+
+    /// Whether the driver may leave clients' input unread for a moment, until a peer or the disk has something: what they have sent lately were
+    /// writes, and those can't leave before an answer has come (docs/internals/write-path.md).
+    package var clientsCanWait: Bool { group.isHeldBack && now.instant - servedDirectlyAt > .milliseconds(10) }
 
     /// Frames for a peer that have not left yet; nil when the link is gone.
     package func output(of link: PeerLinkID) -> ByteBuffer? { links[link.rawValue]?.output }

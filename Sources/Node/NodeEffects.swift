@@ -49,19 +49,19 @@ package struct NodeEffects {
 
     /// Empties everything and keeps the memory.
     package mutating func removeAll() {
-        peerOutput.removeAll(keepingCapacity: true)
-        clientOutput.removeAll(keepingCapacity: true)
-        awaitOutput.removeAll(keepingCapacity: true)
-        awaitArrival.removeAll(keepingCapacity: true)
-        disk.removeAll(keepingCapacity: true)
-        closeClients.removeAll(keepingCapacity: true)
-        closePeers.removeAll(keepingCapacity: true)
-        addresses.removeAll(keepingCapacity: true)
-        dial.removeAll(keepingCapacity: true)
-        reading.removeAll(keepingCapacity: true)
-        answers.removeAll(keepingCapacity: true)
-        log.removeAll(keepingCapacity: true)
-        if !usersFiles.isEmpty { usersFiles = [] }
+        peerOutput.clear()
+        clientOutput.clear()
+        awaitOutput.clear()
+        awaitArrival.clear()
+        disk.clear()
+        closeClients.clear()
+        closePeers.clear()
+        addresses.clear()
+        dial.clear()
+        reading.clear()
+        answers.clear()
+        log.clear()
+        usersFiles.clear()
         clientsMax = nil
         exit = nil
     }

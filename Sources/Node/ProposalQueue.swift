@@ -74,7 +74,7 @@ struct ProposalQueue {
         batches.append(batch)
         takenAt.append((batch.lastNumber, now))
         batchBytes += batch.bytes.count
-        gathering.removeAll()
+        gathering.removeAll(keeping: 1 << 20)
         gatheredCount = 0
     }
 

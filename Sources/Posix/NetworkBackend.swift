@@ -94,6 +94,9 @@ package protocol NetworkBackend: AnyObject {
     /// Ends the sending side, then reads and forgets until the other end closes too, until `deadline` at the latest: so what
     /// was sent arrives even when the other end was still sending. Nothing more is reported.
     func closeGracefully(_ socket: SocketID, deadline: Instant)
+    /// Sleeps until one of `sockets` has bytes or the watched eventfd `descriptor` is signalled, `span` at most, whatever else happens. Reports nothing:
+    /// a `wait` follows whose deadline has passed.
+    func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32)
     /// Waits until something happens, `deadline` at the latest (not at all when it has passed), and reports all of it.
     ///
     /// - Returns: whether anything happened.

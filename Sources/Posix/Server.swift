@@ -121,7 +121,11 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         do throws(PosixError) {
             // A node that asks for turn after turn in which nothing happens has a bug, but one that must not cost a whole core.
             let isIdling = emptyTurns >= options.emptyTurnsMax
-            let until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
+            var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
+            if wake > asked, options.dozeTime.rawValue > 0, handler.clientsCanWait {
+                backend.doze(for: min(wake - asked, options.dozeTime), heeding: peers.values, and: disk.descriptor)
+                until = asked
+            }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
             emptyTurns = hasEvents || wake > asked ? 0 : emptyTurns + 1
         } catch {
@@ -293,6 +297,8 @@ package struct ServerOptions: Sendable {
     package var drainTime = Nanoseconds.milliseconds(1000)
     /// How long an orderly shutdown may take.
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
+    /// How long clients' input stays unread at most while the node says that it can wait.
+    package var dozeTime = Nanoseconds.milliseconds(1)
     /// So many turns in a row may do nothing before the loop slows down.
     package var emptyTurnsMax = 10_000
     package init() {}

@@ -84,6 +84,8 @@ package final class SocketBackend: NetworkBackend {
     var receipts: [Ring.Completion] = []
     var queuedSends: [(index: Int, buffer: ByteBuffer)] = []
     var sendsUnderWay = 0
+    /// Reused by `doze`.
+    private var heeded: [pollfd] = []
 
     /// An empty back end.
     ///
@@ -115,7 +117,7 @@ package final class SocketBackend: NetworkBackend {
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
         let carried = unfinished
-        unfinished.removeAll(keepingCapacity: true)
+        unfinished.clear()
         for socket in carried { if let index = index(of: socket) { slots[index].isQueued = false } }
         let until = carried.isEmpty ? min(deadline, nextDeadline) : now
         var count = 0
@@ -140,6 +142,25 @@ package final class SocketBackend: NetworkBackend {
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
         return count > 0 || hasReceived || !carried.isEmpty
+    }
+
+    package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
+        if !unfinished.isEmpty || !receipts.isEmpty { return }
+        // The ring receives only while it is entered, so a socket's bytes are still there to be seen.
+        heeded.clear()
+        heeded.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
+        for socket in sockets {
+            if let index = index(of: socket) {
+                heeded.append(pollfd(fd: slots[index].descriptor, events: Int16(POLLIN), revents: 0))
+            }
+        }
+        // A failure only ends the sleep early.
+        guard coracle_poll_nanoseconds(&heeded, Int32(heeded.count), Int64(span.rawValue)) > 0, heeded[0].revents != 0 else {
+            return
+        }
+        // epoll goes by its edges and never reads it; unread it would end every doze at once.
+        var count: UInt64 = 0
+        _ = Glibc.read(descriptor, &count, MemoryLayout<UInt64>.size)
     }
 
     /// Waits in the kernel; the number of events in `events`. An interrupted wait has none.
@@ -270,7 +291,7 @@ package final class SocketBackend: NetworkBackend {
     /// Ends what is overdue.
     private func expire<Sink: NetworkSink>(_ now: Instant, sink: Sink) {
         let candidates = timed
-        timed.removeAll(keepingCapacity: true)
+        timed.clear()
         for socket in candidates {
             guard let index = index(of: socket), slots[index].deadline != .never else { continue }
             if slots[index].deadline > now {

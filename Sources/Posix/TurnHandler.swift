@@ -7,6 +7,8 @@ package protocol TurnHandler: AnyObject {
     func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects)
     /// The turn loop wakes then at the latest.
     var nextDeadline: Instant { get }
+    /// Whether clients' input may stay unread for a moment.
+    var clientsCanWait: Bool { get }
     /// A client's output that has not left; nil when the client is not known.
     func output(of connection: ConnectionID) -> ByteBuffer?
     /// A peer link's output that has not left; nil when the link is not known.

@@ -37,6 +37,7 @@ import Testing
         func setReading(_ socket: SocketID, enabled: Bool) {}
         func close(_ socket: SocketID) {}
         func closeGracefully(_ socket: SocketID, deadline: Instant) {}
+        func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {}
         func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) -> Bool { false }
     }
 

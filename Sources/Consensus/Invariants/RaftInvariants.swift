@@ -109,6 +109,16 @@ package enum RaftInvariants {
         return nil
     }
 
+    /// A peer that the next commit needs, for which there are entries at hand and room in its window. A drain leaves none: it would cost
+    /// throughput and nothing else, so no other check would notice.
+    package static func starvedPeer(of raft: Raft) -> NodeID? {
+        guard raft.role == .leader else { return nil }
+        return raft.progress.first { peer in
+            peer.nextIndex <= raft.lastIndex && peer.isNeeded && peer.state == .replicate && !peer.isLeaving
+                && peer.inFlight.count < raft.options.inFlightMax && peer.nextIndex >= raft.firstCachedIndex
+        }?.peer
+    }
+
     /// What is kept of a state to judge the next one by.
     package struct Memory: Sendable {
         var term: Term

@@ -31,7 +31,10 @@ struct AccessState {
     /// `users.standard.isRestricted`, which every command asks for.
     private(set) var restrictsDefault = false
 
-    init(_ table: CommandTable) { users = Users(table: table) }
+    /// Made once: every state that is loaded or read back begins with them.
+    private static let firstUsers = Users()
+
+    init(_ table: CommandTable) { users = table === CommandTable.standard ? AccessState.firstUsers : Users(table: table) }
 
     mutating func insert(_ user: User) {
         users.insert(user)

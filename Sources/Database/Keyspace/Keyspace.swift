@@ -55,9 +55,7 @@ package final class Keyspace {
 
     deinit {
         forEachSubtable { subtable in
-            for index in 0..<Subtable.slots {
-                if let entry = subtable.entry(at: index) { Graveyard.free(entry) }
-            }
+            subtable.forEachEntry { Graveyard.free($0) }
             subtable.pointer.deallocate()
         }
         directory.deallocate()

@@ -61,6 +61,23 @@ struct Subtable {
         return StoredKey(pointer: pointer)
     }
 
+    /// Calls `body` with every entry, in the order of the slots. Empty ones are passed over four at a time.
+    @inline(__always)
+    func forEachEntry(_ body: (StoredKey) -> Void) {
+        var (first, left) = (0, count)
+        while left > 0 {
+            check(first + 4 <= Subtable.slots, "a subtable has the entries that it counts")
+            if base[first] | base[first + 1] | base[first + 2] | base[first + 3] != 0 {
+                for index in first..<first + 4 {
+                    guard let entry = entry(at: index) else { continue }
+                    left -= 1
+                    body(entry)
+                }
+            }
+            first += 4
+        }
+    }
+
     /// The tag in slot `index`, which must be filled.
     @inline(__always)
     func tag(at index: Int) -> UInt64 {

@@ -60,13 +60,8 @@ extension Keyspace {
         var sum = Digest()
         let number = ByteBuffer(capacity: 32)
         forEachSubtable { subtable in
-            if subtable.count == 0 { return }
-            for index in 0..<Subtable.slots {
-                guard let entry = subtable.entry(at: index) else { continue }
-                if let known = cache?[entry] {
-                    sum.add(known)
-                    continue
-                }
+            subtable.forEachEntry { entry in
+                if let known = cache?[entry] { return sum.add(known) }
                 var digest = Digest(entry.key, seed: seed)
                 digest.append(UInt64(entry.type.rawValue))
                 digest.append(UInt64(bitPattern: entry.deadline ?? -1))

@@ -156,9 +156,9 @@ package final class Deliveries {
 
     /// Forgets what was drained.
     package func removeAll() {
-        list.removeAll(keepingCapacity: true)
+        list.clear()
         bytes.removeAll()
-        connections.removeAll(keepingCapacity: true)
+        connections.clear()
         if !denials.isEmpty { denials = [] }
     }
 

@@ -81,9 +81,11 @@ extension Node {
 
     /// At the end of a turn: what is due, and the next slices of the parts.
     func continueSnapshots(slice: Int) {
-        if participant.nextDeadline <= now.instant { tellParticipant { $0.tick(now: now.instant) } }
+        if snapshotDeadline <= now.instant { tellParticipant { $0.tick(now: now.instant) } }
         continueParts(slice: slice)
     }
+
+    var snapshotDeadline: Instant { inPlace(&participant) { $0.nextDeadline } }
 
     // MARK: effects
 

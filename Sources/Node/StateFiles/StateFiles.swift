@@ -68,7 +68,7 @@ extension StateFile {
 }
 
 /// What a node has to do with state files: those it has, the one it writes, the one it fetches, and whom it sends them.
-struct StateFiles {
+final class StateFiles {
     /// Whole ones, ascending by index; two of them at most, and one more while the newest is being judged.
     var files: [StateFile] = []
     /// Files that can't be used, to be removed when there is a newer one.
@@ -114,7 +114,7 @@ struct StateFiles {
     var newest: StateFile? { files.last }
 
     func checkInvariants() {
-        for (one, next) in zip(files, files.dropFirst()) { check(one.index < next.index, "state files ascend") }
+        for place in files.indices.dropFirst() { check(files[place - 1].index < files[place].index, "state files ascend") }
     }
 }
 

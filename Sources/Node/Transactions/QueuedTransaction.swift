@@ -5,7 +5,7 @@ import RESP
 /// What a client has sent since MULTI: the words of its commands, as the log's item will have them (`TransactionItem`).
 final class QueuedTransaction {
     /// The bytes of all words, and at the end the table of the item.
-    let bytes = ByteBuffer(capacity: 256)
+    let bytes = ByteBuffer(capacity: 1000)
     /// Where the words lie in them.
     let words = Arguments()
     /// How many words each command has.

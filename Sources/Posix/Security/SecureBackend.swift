@@ -186,6 +186,10 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return true
     }
 
+    package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
+        if unfinished.isEmpty && queued.isEmpty { lower.doze(for: span, heeding: sockets, and: descriptor) }
+    }
+
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
         if !isActive { return try lower.wait(until: deadline, now: now, sink: sink) }
         let carried = unfinished
