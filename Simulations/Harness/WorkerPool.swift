@@ -78,7 +78,9 @@ package enum WorkerProcess {
         posix_spawn_file_actions_addclose(&actions, ends[1])
         var arguments: [UnsafeMutablePointer<CChar>?] = CommandLine.arguments.map { strdup($0) } + [nil]
         // The backtracer would add minutes to a process that stops itself.
-        var environment: [UnsafeMutablePointer<CChar>?] = [strdup(variable), strdup("SWIFT_BACKTRACE=enable=no"), nil]
+        // Simulated disks come and go by the megabyte: given back to the system each time, their pages take a twentieth of all time (mallopt(3)).
+        let settings = ["SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(64 << 20)", "MALLOC_MMAP_THRESHOLD_=\(4 << 20)"]
+        var environment: [UnsafeMutablePointer<CChar>?] = ([variable] + settings).map { strdup($0) } + [nil]
         var process: pid_t = 0
         let result = posix_spawn(&process, "/proc/self/exe", &actions, nil, &arguments, &environment)
         for word in arguments + environment { free(word) }

@@ -103,7 +103,7 @@ package struct CodeBug: Sendable {
         .init(
             "overtakeWrites",
             "A read overtakes the writes that its connection sent before it: a client doesn't see its own write."),
-        .init("ownClock", "A follower's reads go by its own clock: keys with a time to live are gone too soon, or still there."),
+        .init("ownClock", "A follower's reads go by its own clock: TTL answers differently at each node."),
         .init("forgetUnsent", "One command is not sent again to a new leader: its client waits for ever."),
         .init("runComesTwice", "Runs are counted by the disk alone: one that forgot uses an id again, and commands are skipped."),
         .init(

@@ -27,6 +27,8 @@ struct Request {
     var fault: Fault?
     /// Always with clients that wait, move amounts, listen or keep what they read.
     var crowd: Bool
+    /// Nothing fails, and little happens.
+    var isQuiet: Bool
     /// Where the cut lies that each run goes on from, and what was read there.
     var directory: String?
     var cut: CutFiles?
@@ -50,6 +52,7 @@ struct Request {
         if let fault { text += " --fault \(fault.name)" }
         if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
         if crowd { text += " --crowd" }
+        if isQuiet { text += " --quiet-cluster" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -58,6 +61,7 @@ struct Request {
     func options(seed: UInt64) -> RunOptions {
         var options = RunOptions(
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
+        if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         options.variant = variant
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
         return options
@@ -143,6 +147,9 @@ func kinds(_ failures: [Failure]) -> String {
 /// Reads the cut that is asked for, and runs.
 func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) -> Int32 {
     var request = request
+    if request.isQuiet && (request.crowd || request.fault != nil || isCatalogue) {
+        return fail("--quiet-cluster has neither a crowd nor a planted bug", usageExitCode)
+    }
     do {
         if let directory = request.directory {
             request.cut = try CutFiles(directory)
@@ -201,6 +208,7 @@ func main() -> Int32 {
         help:
             "Always with clients that wait, move amounts, listen and keep what they read; else one seed in three has them."
     )
+    let quiet = Flag("quiet-cluster", help: "Nothing fails, and one client sends a command about once a second.")
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Run on from the snapshot that 'kvctl snapshot take' left there, instead of beginning with empty disks.")
@@ -230,7 +238,8 @@ func main() -> Int32 {
             "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written.",
         version: "kvsim 0.1.0",
         declares: [
-            seed, count, variant, nodes, duration, fault, crowd, from, jobs, trace, catalogue, within, shrink, without, history,
+            seed, count, variant, nodes, duration, fault, crowd, quiet, from, jobs, trace, catalogue, within, shrink, without,
+            history,
             json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
@@ -244,7 +253,8 @@ func main() -> Int32 {
         let request = Request(
             first: values[seed], count: max(values[count], 1), variant: values[variant], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
-            crowd: values[crowd], directory: values[ifGiven: from], isJSON: values[json], jobs: values[jobs],
+            crowd: values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from], isJSON: values[json],
+            jobs: values[jobs],
             without: values[ifGiven: without]?.split(separator: ",").map(String.init) ?? [],
             historyPath: values[ifGiven: history], seedsMax: values[within]
         )

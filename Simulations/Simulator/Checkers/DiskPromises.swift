@@ -26,6 +26,9 @@ final class DiskPromises {
 
     func had(_ index: LogIndex, of term: Term) -> Bool { reach.last { $0.term == term }.map { $0.index >= index } ?? false }
 
+    /// Whether a log reached so far, of whichever term.
+    func reached(_ index: LogIndex) -> Bool { reach.reversed().contains { $0.index >= index } }
+
     func hadVote(for candidate: NodeID, in term: Term) -> Bool { votes.contains(HardState(term: term, vote: candidate)) }
 
     private func note(_ index: LogIndex, _ term: Term) {

@@ -14,6 +14,8 @@ final class Client {
         /// Setting a key with a time to live, by its number.
         case expirySet(Int)
         case expiryGet(Int, sentAt: Instant)
+        /// PTTL of such a key, and how many elections there had been.
+        case lifetime(Int, sentAt: Instant, elections: Int)
         /// A command that nobody models: any answer but one that says that there is no such command.
         case drawn([[UInt8]])
         /// DEBUG RELOAD: the node compares its state with what its log gives.
@@ -122,6 +124,7 @@ final class Client {
     var followed: [Int: Int] = [:]
     /// What it keeps of what it has read.
     var kept = KeptValues()
+    var onlyReads = false
     /// What a scenario has it say, and what it heard.
     var script: [[[UInt8]]] = []
     var heard: [Reply] = []

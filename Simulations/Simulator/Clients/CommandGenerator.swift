@@ -20,8 +20,14 @@ package struct CommandGenerator: Sendable {
 
     package init(random: RandomGenerator, table: CommandTable = .standard) {
         self.random = random
-        let all = table.commands.flatMap { $0.isContainer ? $0.subcommands : [$0] }.filter { CommandGenerator.isDrawn($0) }
-        families = CommandGenerator.groups.map { group in all.filter { $0.definition.group == group } }.filter { !$0.isEmpty }
+        families = table === CommandTable.standard ? CommandGenerator.standardFamilies : CommandGenerator.families(of: table)
+    }
+
+    private static let standardFamilies = families(of: .standard)
+
+    private static func families(of table: CommandTable) -> [[Command]] {
+        let all = table.commands.flatMap { $0.isContainer ? $0.subcommands : [$0] }.filter(isDrawn)
+        return groups.map { group in all.filter { $0.definition.group == group } }.filter { !$0.isEmpty }
     }
 
     private static let groups: [CommandGroup] = [

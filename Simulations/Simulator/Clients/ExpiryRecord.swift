@@ -10,6 +10,8 @@ struct ExpiryRecord {
         /// When a reader first learnt that the key was gone after it had been set.
         var goneAt: Instant?
         var mayExist = true
+        /// What a reader was last told is left, when, and by which clock.
+        var left: (milliseconds: Int64, at: Instant, clock: Int)?
     }
 
     private var entries: [Entry] = []
@@ -38,6 +40,26 @@ struct ExpiryRecord {
 
     /// The key was certainly not set.
     mutating func refused(_ number: Int) { entries[number].mayExist = false }
+
+    /// Whether the key's SET was acknowledged before `time`.
+    func wasSet(_ number: Int, before time: Instant) -> Bool { entries[number].setAt.map { $0 < time } ?? false }
+
+    /// Checks a reply to PTTL: no more than the key was given, and at no node more than somebody was told before.
+    ///
+    /// - Parameter clock: the same number for all replies that go by one leader's clock; nil where that is not known.
+    mutating func lifetime(_ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, clock: Int?) throws(Violation) {
+        let entry = entries[number]
+        guard case .integer(let left) = reply, left != -1, left <= entry.lifetime.rawValue / 1_000_000 else {
+            throw Violation(.expiry, "PTTL of \(abbreviated(name(number))) is answered with \(reply)")
+        }
+        guard left >= 0, let clock else { return }
+        if let before = entry.left, before.clock == clock, before.at < sentAt, left > before.milliseconds {
+            throw Violation(
+                .expiry,
+                "\(abbreviated(name(number))) had \(before.milliseconds) ms left at \(seconds(before.at)), and has \(left) now")
+        }
+        entries[number].left = (left, time, clock)
+    }
 
     /// Checks a read that was sent at `sentAt` and answered at `time`.
     ///

@@ -25,7 +25,8 @@ package struct Omission: Sendable {
         setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin), setting("rot", \.disksRot, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
-        setting("coincidences", \.coincidesOneIn, 0), setting("otherClients", \.clientCount, 1),
+        setting("coincidences", \.coincidesOneIn, 0), setting("ambushes", \.lurksOneIn, 0),
+        setting("otherClients", \.clientCount, 1),
     ]
 
     private static func setting<Value: Equatable & Sendable>(

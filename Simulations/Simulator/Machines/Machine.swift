@@ -65,6 +65,8 @@ final class Machine {
     var peerLinks: [Link] = []
     var seen = Seen()
     var inside = Inside()
+    /// The highest term and commit index that its node had in any run.
+    var furthest = (term: Term.zero, commit: LogIndex.zero)
     var digestCache: DigestCache?
     /// It goes down when the node gets there.
     var trap: CrashPoint?

@@ -8,6 +8,8 @@ extension SimulatedDisk {
         case any
         /// Lost entirely: what shows soonest that somebody spoke before the disk did.
         case lost
+        /// Torn within its blocks.
+        case sectors
     }
 
     /// The machine goes down: nothing that completed is lost. Of the ordered operations only the first has begun; of a write
@@ -30,13 +32,13 @@ extension SimulatedDisk {
     }
 
     private func tear(_ pending: Pending, mode: CrashMode) throws(Violation) {
-        let outcome = mode == .lost ? 0 : random.index(below: 3)
+        let outcome = mode == .lost ? 0 : mode == .sectors ? 2 : random.index(below: 3)
         if outcome == 0 { return }
         guard outcome == 2, case .write(let name, let offset, let block) = pending.operation.action else {
             return try carryOut(pending)
         }
         guard let file = files[name] else { throw Violation(.diskContract, "there is no file \(name)") }
-        let size = SimulatedDisk.blockBytes
+        let size = mode == .sectors ? SimulatedDisk.sectorBytes : SimulatedDisk.blockBytes
         let view = block.buffer.view
         for first in stride(from: 0, to: view.count, by: size) where random.chance(1, in: 2) {
             file.write(view, from: first, count: size, at: offset)

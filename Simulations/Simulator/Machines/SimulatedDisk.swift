@@ -25,8 +25,10 @@ package final class SimulatedDisk {
         }
     }
 
-    /// Bytes in a block, the unit in which a write can be torn.
+    /// Bytes in a block, the unit of writes.
     package static let blockBytes = 4096
+    /// Bytes that are written whole or not at all.
+    static let sectorBytes = 512
 
     /// An operation on its way.
     struct Pending {
@@ -244,7 +246,11 @@ package final class SimulatedDisk {
 
     private func remember(_ write: (file: SimulatedFile, offset: Int, count: Int)) {
         // Recovery does the last write of a log again: that does not make it older.
-        completedWrites.removeAll { $0.file === write.file && $0.offset == write.offset }
+        if let place = completedWrites.indices.first(where: {
+            completedWrites[$0].offset == write.offset && completedWrites[$0].file === write.file
+        }) {
+            completedWrites.remove(at: place)
+        }
         completedWrites.append(write)
         if completedWrites.count > 256 { completedWrites.removeFirst(128) }
     }

@@ -59,6 +59,8 @@ final class Link {
     var served: Int?
     /// Places whose lines the client has left before somebody who had waited longer, since its last reply.
     var overtook: [Int] = []
+    /// One of them from which it has got an element.
+    var suspected: Int?
 
     init(number: Int, ends: [End], delay: Nanoseconds, capacity: Int) {
         check(ends.count == 2, "a connection has two ends")

@@ -23,6 +23,8 @@ enum Event: Sendable {
     case restart(machine: Int, run: UInt64)
     /// The next fault is due.
     case fault
+    /// A fault that has waited for its moment strikes.
+    case ambush
     /// A partition ends, if it is still this one.
     case heal(partition: UInt64)
     /// A disk or the network is as fast as usual again.

@@ -52,10 +52,15 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case crashBetweenEffects, crashAtDiskOperation
     /// The links of the next node that reads its disk break soon after: it may be helping another one to catch up.
     case resetAtRead
+    /// An operator hands leadership on several times in a row.
+    case relayLeadership
+    /// The power goes in the middle of a long write, and only some of its sectors reach the disk.
+    case tearWrite
 
     /// What harsh runs add (`Simulation+Harshness`).
     static let harsh: [FaultKind] = [
         .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
+        .relayLeadership, .tearWrite,
     ]
 
     /// Machines that come back with less than they had (`Simulation+Losses`).

@@ -8,6 +8,14 @@ extension RunOptions {
     mutating func drawHarshness(keepsDuration: Bool) {
         var random = RandomGenerator(seed: seed ^ 0x6861_7273_68)
         let degree = random.index(below: 4)
+        if seed % 5 == 0 { raft.spareCacheBytesMax = 500 }
+        asksLifetimes = true
+        watchesInSteps = seed % 4 != 0
+        wakesSpuriously = random.chance(1, in: 2)
+        seeksLeader = random.chance(1, in: 3)
+        lurksOneIn = random.choice(of: [0, 2, 4])
+        if keeperCount == 0, random.chance(1, in: 8) { keeperCount = 1 }
+        if keeperCount > 0 { readingKeeperCount = 4 }
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawStorm(&random)
@@ -17,7 +25,7 @@ extension RunOptions {
         var kinds = FaultKind.harsh
         random.permute(&kinds)
         let weight = max(1, faultWeights.reduce(0) { $0 + $1.weight } / 4)
-        faultWeights += kinds.prefix(2 + random.index(below: 3)).map { ($0, weight) }
+        faultWeights += kinds.prefix(3 + random.index(below: 3)).map { ($0, weight) }
     }
 
     /// Short timeouts and a few kinds of short faults: dozens of leaders, logs that differ, and nodes that fall behind the log.
@@ -59,7 +67,7 @@ extension RunOptions {
         stateFiles.busyBytesPerSecond = 32 << 20
         stateFiles.pieceBytes = 4096
         if random.chance(1, in: 2) { return }
-        stateFiles.logBytesMin = random.choice(of: [1 << 14, 1 << 16])
+        stateFiles.logBytesMin = random.choice(of: [1 << 12, 1 << 14, 1 << 16])
         stateFiles.tailBytes = 0
         log.segmentBytes = random.choice(of: [4, 8]) * 4096
     }

@@ -74,10 +74,18 @@ package struct RunOptions: Sendable {
     package var workPlaces = 2
     /// Clients that move amounts between accounts.
     package var bankerCount = 0
+    /// They send further WATCHes before their transaction.
+    var watchesInSteps = false
     /// Clients that listen to channels.
     package var listenerCount = 0
     /// Clients that keep what they have read.
     package var keeperCount = 0
+    /// More of those, which write nothing: their connections outlive what ends those of writers.
+    package var readingKeeperCount = 0
+    /// Clients mostly connect to the leader, as those do that know Sentinel.
+    var seeksLeader = false
+    /// Clients ask how long keys still live.
+    var asksLifetimes = false
     /// Clients that set and read keys with a time to live.
     package var expiryClientCount = 1
     /// Clients that send on without waiting for replies: how many, how many commands ahead, and how long apart.
@@ -102,6 +110,10 @@ package struct RunOptions: Sendable {
     package var faultDuration: Nanoseconds
     /// One fault in so many comes together with another one; 0 for none.
     package var coincidesOneIn: UInt64 = 0
+    /// One fault in so many waits until a node tells its operator of something, and strikes then: in the middle of what is rare and short. 0 for none.
+    package var lurksOneIn: UInt64 = 0
+    /// Now and then a driver tries to send to a client without being asked to, as after any event of its socket.
+    var wakesSpuriously = false
     /// A minority of disks may rot.
     package var disksRot: Bool
     /// One state file or part of a snapshot in so many is not what was written, from the first moment; 0 for none.

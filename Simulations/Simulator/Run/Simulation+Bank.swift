@@ -29,6 +29,10 @@ extension Simulation {
             return transaction(once.commands, .once, end: isPlain ? "EXEC" : "KV.ONCE \(id) EXEC")
         }
         if let sight = client.bank.sight {
+            // It takes its time, and watches more on the way: what it has lost by then stays lost.
+            if options.watchesInSteps, phase == .safety, client.random.chance(3, in: 4) {
+                return send("WATCH \(ownName("bank")).terms", .any)
+            }
             let (from, to) = (sight.account, other(than: sight.account, client))
             let amount = 1 + client.random.index(below: 9)
             let present = sight.replies.first.flatMap(\.wholeNumber) ?? 0

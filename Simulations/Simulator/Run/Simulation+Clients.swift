@@ -59,6 +59,7 @@ extension Simulation {
 
     func connect(_ client: Client, to machine: Int? = nil) {
         var target = machine ?? client.random.index(below: machines.count)
+        if machine == nil, options.seeksLeader, client.random.chance(7, in: 8), let leader = leader() { target = leader.index }
         if case .auditor(let only) = client.role { target = only }
         client.isConnecting = true
         client.epoch += 1
@@ -264,6 +265,10 @@ extension Simulation {
             send(words, .expirySet(number), client, buffer)
         } else {
             let number = max(0, expiries.count - 1 - client.random.index(below: 5))
+            if options.asksLifetimes {
+                let expectation = Client.Expectation.lifetime(number, sentAt: time, elections: Int(statistics.elections))
+                send([Array("PTTL".utf8), expiries.name(number)], expectation, client, buffer)
+            }
             send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: time), client, buffer)
         }
     }

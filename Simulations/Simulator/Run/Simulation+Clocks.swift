@@ -20,6 +20,18 @@ extension Simulation {
         }
     }
 
+    /// The log alone ends a key: one that a reader has found gone by any clock would be back under a leader whose clock is behind.
+    func judgeGone(_ number: Int, sentAt: Instant, _ client: Client) throws(Violation) {
+        guard options.asksLifetimes, expiries.wasSet(number, before: sentAt),
+            case .server(let index, let run, _) = client.link?.ends[1], machines[index].run == run,
+            let state = machines[index].node?.machine, !state.isSuspended,
+            StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
+        else { return }
+        throw Violation(
+            .expiry,
+            "node \(machines[index].id) has said that \(abbreviated(expiries.name(number))) is gone, and by its log it is there")
+    }
+
     /// While the clocks that were set are a minority, no entry has a time far ahead of the others: keys would be gone that have time left.
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
         guard phase == .safety, node.hasFirstMembers, machines.count(where: \.clock.wasSet) * 2 < options.nodeCount,

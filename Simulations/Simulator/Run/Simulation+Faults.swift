@@ -18,6 +18,15 @@ extension Simulation {
         queue.schedule(.fault, at: time + faultRandom.exponential(mean: options.faultInterval))
         // A plot needs quiet to come off.
         if plot != nil { return }
+        if options.lurksOneIn > 0, !isLurking, faultRandom.chance(1, in: options.lurksOneIn) {
+            isLurking = true
+            return
+        }
+        try strikeDrawn()
+    }
+
+    /// One fault, and those that coincide with it.
+    func strikeDrawn() throws(Violation) {
         repeat {
             try strike(drawFault())
         } while plot == nil && options.coincidesOneIn > 0 && faultRandom.chance(1, in: options.coincidesOneIn)
@@ -66,9 +75,11 @@ extension Simulation {
         case .stallAllDisks: stall(machines)
         case .slowLink, .cutLink: disturbLink(kind)
         case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
-        case .transferLeadership:
-            guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
-            if client.link == nil && !client.isConnecting { connect(client, to: (leader() ?? anyUp())?.index) }
+        case .tearWrite: faultRandom.choice(of: machines).trap = .longWrite
+        case .transferLeadership: askForTransfer()
+        case .relayLeadership:
+            transfersLeft = 1 + faultRandom.index(below: 5)
+            askForTransfer()
         case .slowReader:
             let client = faultRandom.choice(of: clients)
             // What a client has not read when it goes is not sent again, though it comes back under its name.
@@ -76,6 +87,11 @@ extension Simulation {
             link.pipes[1].isHeld = true
             queue.schedule(.readerRecovers(link: link.number), at: time + faultSpan())
         }
+    }
+
+    private func askForTransfer() {
+        guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
+        if client.link == nil && !client.isConnecting { connect(client, to: (leader() ?? anyUp())?.index) }
     }
 
     // MARK: whom
@@ -149,6 +165,10 @@ extension Simulation {
     /// A node has begun to lead.
     func noticeLeader(_ machine: Machine) {
         statistics.elections += 1
+        if transfersLeft > 0, maySpring {
+            transfersLeft -= 1
+            askForTransfer()
+        }
         guard phase == .safety, let hunt else { return }
         if hunt.until < time {
             self.hunt = nil

@@ -10,6 +10,8 @@ enum CrashPoint {
     case diskOperation(DiskStep)
     /// When this operation is done, and the node has not heard of it.
     case diskCompletion(UInt64)
+    /// During its next write that has more than a sector of content.
+    case longWrite
 }
 
 /// The kinds of disk operations.
@@ -46,7 +48,8 @@ extension Simulation {
 
     func disturbLink(_ kind: FaultKind) {
         guard machines.count > 1 else { return }
-        let from = faultRandom.index(below: machines.count)
+        // Most of what matters is sent by the leader.
+        let from = (faultRandom.chance(1, in: 3) ? leader()?.index : nil) ?? faultRandom.index(below: machines.count)
         let to = (from + 1 + faultRandom.index(below: machines.count - 1)) % machines.count
         let until = time + Nanoseconds(faultSpan().rawValue * 2)
         if kind == .slowLink {
@@ -91,6 +94,19 @@ extension Simulation {
         }
     }
 
+    /// A node tells its operator of something: a fault that lurks may take that for its moment.
+    func noticeNews() {
+        guard isLurking, faultRandom.chance(1, in: 3) else { return }
+        isLurking = false
+        queue.schedule(.ambush, at: time + Nanoseconds(faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
+    }
+
+    /// Has a driver look for output of one of its clients that nobody has announced.
+    func wakeSpuriously(_ machine: Machine) {
+        guard options.wakesSpuriously, !machine.connections.isEmpty, machine.random.chance(1, in: 8) else { return }
+        flush(machine.random.choice(of: machine.connections), side: 1, machine)
+    }
+
     /// A plot needs quiet.
     var maySpring: Bool { phase == .safety && plot == nil }
 
@@ -117,6 +133,11 @@ extension Simulation {
             }
             effects.disk.removeSubrange((place + 1)...)
             return true
+        case .longWrite:
+            return effects.disk.contains { operation in
+                guard case .write(_, _, let block) = operation.action else { return false }
+                return block.buffer.view.dropFirst(SimulatedDisk.sectorBytes).rawBuffer.contains { $0 != 0 }
+            }
         case .diskCompletion, nil: return false
         }
     }

@@ -15,6 +15,10 @@ struct Inside {
     var campaigns: [Term: Position] = [:]
     /// What any node knew to be committed, from the turn on that began at this time of the node's clock.
     var commits: [(at: Instant, index: LogIndex)] = []
+    /// Turns in a row that have left a peer without entries that it could have.
+    var starvingTurns = 0
+    /// A deadline that has passed, and how many turns in a row have left it standing.
+    var overdue = (deadline: Instant.never, turns: 0)
 
     mutating func noteTurn(at instant: Instant, committed: LogIndex) {
         if commits.last?.index != committed { commits.append((instant, committed)) }
@@ -37,6 +41,8 @@ extension Simulation {
                 "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, and its disk never had it")
         }
         machine.inside.durable = durable
+        machine.furthest = (max(machine.furthest.term, raft.term), max(machine.furthest.commit, raft.commitIndex))
+        if node.maySpeak { try judgePace(machine, raft) }
         try judgeVote(machine, raft)
         if raft.role == .leader { try judgeLeader(machine, raft) }
         try judgeReads(machine, node)
@@ -52,6 +58,24 @@ extension Simulation {
     /// Counted here, so that a mistake in `Configuration` does not hide itself.
     private func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
         configuration.voters.count(where: holds) * 2 > configuration.voters.count
+    }
+
+    /// What costs time and nothing else. The end of a turn may change what is due, and leave that to the next one; so three are looked at.
+    private func judgePace(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let starved = RaftInvariants.starvedPeer(of: raft)
+        machine.inside.starvingTurns = starved == nil ? 0 : machine.inside.starvingTurns + 1
+        if let starved, machine.inside.starvingTurns >= 3 {
+            throw Violation(
+                .throughput, "node \(machine.id) has entries for node \(starved) and room in its window, and sends none")
+        }
+        let deadline = raft.nextDeadline
+        let isLeft = deadline == machine.inside.overdue.deadline && deadline < machine.clock.now(at: time).instant
+        machine.inside.overdue = (deadline, isLeft ? machine.inside.overdue.turns + 1 : 0)
+        if machine.inside.overdue.turns >= 3 {
+            throw Violation(
+                .driverContract,
+                "a deadline of consensus has passed at node \(machine.id), and turn after turn nothing comes of it")
+        }
     }
 
     private func judgeVote(_ machine: Machine, _ raft: Raft) throws(Violation) {
@@ -75,10 +99,17 @@ extension Simulation {
         {
             throw Violation(.vote, "node \(machine.id) leads term \(term), and no majority of the disks had a vote for it")
         }
-        // What is committed may have come by a state file.
-        if raft.lastIndex <= committed.lastIndex { return }
-        for peer in raft.peers where peer.matchIndex > committed.lastIndex {
-            guard let term = raft.term(at: peer.matchIndex), !had(peer.peer, (term, peer.matchIndex)) else { continue }
+        for peer in raft.peers where peer.matchIndex > .zero {
+            guard let other = self.machine(of: peer.peer) else { continue }
+            // What a peer said to an earlier leadership, a leader in between may have undone.
+            if other.furthest.term < term {
+                throw Violation(
+                    .durability, "node \(machine.id) counts on node \(peer.peer) in term \(term), of which that has never heard")
+            }
+            // What it knows to be committed may have come by a state file.
+            if peer.matchIndex <= other.furthest.commit { continue }
+            let hadIt = raft.term(at: peer.matchIndex).map { had(peer.peer, ($0, peer.matchIndex)) }
+            if hadIt ?? other.disk.promises?.reached(peer.matchIndex) ?? false { continue }
             throw Violation(
                 .durability, "node \(machine.id) counts on entry \(peer.matchIndex) at node \(peer.peer), whose disk never had it"
             )

@@ -6,7 +6,11 @@ extension Simulation {
 
     private func keptKey(_ number: Int) -> String { "\(ownName("kept")).\(number)" }
 
-    func buildKeepers() { for index in 0..<options.keeperCount { addClient(.keeper, isPatient: index % 2 == 0) } }
+    func buildKeepers() {
+        if options.keeperCount == 0 { return }
+        for index in 0..<options.keeperCount { addClient(.keeper, isPatient: index % 2 == 0) }
+        for _ in 0..<options.readingKeeperCount { addClient(.keeper, isPatient: true).onlyReads = true }
+    }
 
     // MARK: sending
 
@@ -21,7 +25,7 @@ extension Simulation {
         for _ in 0..<1 + client.random.index(below: 4) {
             let number = client.random.index(below: Simulation.keptKeys)
             let key = keptKey(number)
-            switch client.random.index(below: 12) {
+            switch client.onlyReads ? .max : client.random.index(below: 12) {
             case 0...1: send("INCR \(key)", .kept(.incremented(number)))
             case 2: send("DEL \(key)", .kept(.removed(number)))
             case 3: send("PEXPIRE \(key) \(1 + client.random.index(below: 60))", .kept(.limited))

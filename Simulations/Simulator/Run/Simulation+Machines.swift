@@ -197,6 +197,7 @@ extension Simulation {
         // Sometimes a turn ends before everything at hand was taken.
         machine.inside.noteTurn(at: now.instant, committed: committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
+        wakeSpuriously(machine)
         tellRoom(machine, node, now)
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
         inputs.removeFirst(min(limit, inputs.count))
@@ -357,6 +358,7 @@ extension Simulation {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
         for line in effects.log { note("node \(machine.id) says: \(line.message)") }
+        if !effects.log.isEmpty { noticeNews() }
         let goesDown = machine.trap != nil && cutShort(&effects, machine)
         for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
         for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }
@@ -365,6 +367,7 @@ extension Simulation {
         guard machine.isUp else { return }
         if goesDown {
             try observe(machine)
+            if case .longWrite = machine.trap { return try strike(machine, mode: .sectors, losesPower: true) }
             return try strike(machine)
         }
         for (id, afterOutput) in effects.closeClients {

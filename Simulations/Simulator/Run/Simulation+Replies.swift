@@ -60,6 +60,12 @@ extension Simulation {
             if isRefusal(reply) { return }
             let seen = options.planted == .expireEarly && sabotageNow() ? .null : reply
             try expiries.read(number, seen, sentAt: sentAt, at: time, slack: wallSlack)
+            if reply == .null { try judgeGone(number, sentAt: sentAt, client) }
+        case .lifetime(let number, let sentAt, let elections):
+            if isRefusal(reply) { return }
+            // Another leader has another clock.
+            let isOneClock = phase == .safety && wallSlack != nil && elections == statistics.elections
+            try expiries.lifetime(number, reply, sentAt: sentAt, at: time, clock: isOneClock ? elections : nil)
         case .drawn(let words): try noteDrawn(reply, words)
         case .selfCheck:
             let isRotten =

@@ -115,6 +115,8 @@ extension Simulation {
             if case .lastSnapshot = client.role { lastSnapshot = SnapshotID(id) }
             return
         case .error where reply.isError("ERR 8 snapshots are open already"): return
+        // A script waits for its next order for as long as there is no majority.
+        case .error where reply.isError("BUSY a script is at work"): return
         // A node that gets its state back does not know the users yet.
         case .error where reply.isError("LOADING this node came back"): return
         default: break

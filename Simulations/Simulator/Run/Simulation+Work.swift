@@ -159,8 +159,7 @@ extension Simulation {
             link.repliedAt = time
             guard case .take(_, _, let source) = asked else { continue }
             let place = reply == .null ? nil : source ?? work?.place(in: reply)
-            if let place, link.overtook.contains(place) { work?.fail(overtaking(place, link)) }
-            link.overtook = []
+            judgeOvertaking(link, servedFrom: place)
             link.served = place
             // What is moved is still there.
             if source != nil { continue }
@@ -169,6 +168,19 @@ extension Simulation {
                 work?.give(number, WorkRecord.Giving(link: link.number, machine: machine, run: run, at: time))
             }
         }
+    }
+
+    /// While a reply is held for a snapshot, the command behind it may wait and leave its line for a timeout. So a client has overtaken when
+    /// none of the commands that it sent together has ended without an element.
+    private func judgeOvertaking(_ link: Link, servedFrom place: Int?) {
+        guard let place else {
+            (link.overtook, link.suspected) = ([], nil)
+            return
+        }
+        if link.overtook.contains(place) { link.suspected = place }
+        if (0..<link.asked.count).contains(where: { if case .take = link.asked[$0] { true } else { false } }) { return }
+        if let suspected = link.suspected { work?.fail(overtaking(suspected, link)) }
+        link.overtook = []
     }
 
     private func overtaking(_ place: Int, _ link: Link) -> String {

@@ -71,6 +71,9 @@ package final class Simulation {
     var plot: Plot?
     var crashesAtNextReply = 0
     var readsUntilReset = 0
+    var transfersLeft = 0
+    /// A fault waits for its moment (`RunOptions.lurksOneIn`).
+    var isLurking = false
     /// The furthest ahead that any wall clock ever was, in microseconds.
     var latestWallOffset: Int64 = 0
     var sabotageState = SabotageState()
@@ -183,6 +186,7 @@ package final class Simulation {
                 try start(machines[machine])
             }
         case .fault: try strikeNext()
+        case .ambush: if maySpring { try strikeDrawn() }
         case .heal(let partition): if partition == self.partition { healPartition() }
         case .diskRecovers(let machine): recoverDisk(machines[machine])
         case .diskHasRoom(let machine): machines[machine].disk.capacity = .max

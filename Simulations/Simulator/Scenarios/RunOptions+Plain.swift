@@ -29,6 +29,15 @@ extension RunOptions {
         options.scriptSlice = NodeOptions.usualScriptSlice
         return options
     }
+
+    /// A cluster with the usual options in which nothing fails, and one client has something to say about once a second.
+    package static func quiet(seed: UInt64, nodes: Int, duration: Nanoseconds) -> RunOptions {
+        var options = plain(nodes: nodes)
+        for omission in Omission.all { omission.apply(&options) }
+        (options.seed, options.duration, options.isScripted) = (seed, duration, false)
+        options.thinkTime = .milliseconds(1_000)
+        return options
+    }
 }
 
 /// What a scenario needs of a run.
