@@ -336,6 +336,7 @@ extension Node {
             notePromise(message)
             group.raft.receive(message, now: now, random: random.next())
         case .removal: toldOfRemoval(frame.payload, on: link)
+        case .pulse: takePulse(frame.payload, from: peer, on: link)
         case .presence:
             takePresence(frame.payload, from: peer, on: link)
         case .proposals where frame.group == group.id:

@@ -64,8 +64,9 @@ extension Node {
             + "script-max-instructions does at the latest."
     }
 
-    /// Has the slices of a state machine's scripts end by the driver's clock, too.
+    /// Has the slices of a state machine's scripts end by the driver's clock, too, and pulses sent during their long steps.
     func timeScripts(of machine: StateMachine) {
+        machine.execution.scriptMeter.willWork = { [unowned self] in if mayAskForPulses { askForPulses() } }
         guard let clock = options.scriptClock else { return }
         machine.execution.scriptMeter.isTurnLong = { [unowned self] in clock() > now.instant + NodeOptions.scriptTime }
     }

@@ -11,6 +11,8 @@ extension Node {
 
     func endTurn() {
         isTurnWanted = false
+        mayAskForPulses = true
+        defer { mayAskForPulses = false }
         closeSilentLinks()
         wakeSleepers()
         endPause()

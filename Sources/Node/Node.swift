@@ -13,7 +13,8 @@ import Storage
 // (`handle(_:now:into:)`) and carries out what it asks for (`NodeEffects`).
 //
 // It never holds a file descriptor, reads a clock, draws randomness that it was not given, calls back or blocks. The same
-// events in the same order give the same effects, byte for byte: that is what the simulator lives on.
+// events in the same order give the same effects, byte for byte: that is what the simulator lives on. (Long scripts have two
+// exceptions, on which no result depends: `NodeOptions.scriptClock` and `beginPulses`.)
 //
 // Where to start reading: `NodeEvent` and `NodeEffects` (the contract), then the way of a command: `Node+Clients` (input,
 // order of replies), then the group's part (`Group`); `Node+Turn` puts a turn together; `Node+Peers` and `PeerFrame` are the links.
@@ -125,6 +126,9 @@ package final class Node {
     var now: Now
     var random: RandomGenerator
     var isTurnWanted = false
+    /// The driver's, where it can send pulses (`Node+Pulses`). Called within `turnEnded`, once at most.
+    package var beginPulses: ((Pulse) -> Void)?
+    var mayAskForPulses = false
     /// When a command was last taken that does not go through the log.
     var servedDirectlyAt = Instant(nanoseconds: 0)
     /// Work counted by the end of the last turn, and how fast what is behind it goes.

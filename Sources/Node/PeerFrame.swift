@@ -22,6 +22,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case message = 8
     /// "You were removed from the cluster": the cluster's id and the node's (`Node+Members`).
     case removal = 9
+    /// "I am at work on a script" (`Node+Pulses`). From version 3 of a cluster on.
+    case pulse = 10
     /// "Send me a piece of a state file" (`StateFileRequest`).
     case stateFileRequest = 16
     /// A piece of a state file (`StateFilePiece`).
@@ -35,7 +37,7 @@ package enum PeerFrameType: UInt8, Sendable {
     var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .challenge, .proof: false
+        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .challenge, .proof: false
         }
     }
 }

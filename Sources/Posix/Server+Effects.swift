@@ -142,7 +142,7 @@ extension Server {
         lost(connection, socket)
     }
 
-    private func closePeer(_ link: PeerLinkID) {
+    func closePeer(_ link: PeerLinkID) {
         guard let socket = peers[link] else { return }
         backend.close(socket)
         setOwner(of: socket, .none)

@@ -48,6 +48,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Of these, the ones to which all was sent.
     var unproven: [ConnectionID] = []
     var dialler: Dialler
+    /// Made for the first script (`Server+Pulses`).
+    var pacemaker: Pacemaker?
+    /// Links that have not taken a whole pulse: nothing can follow it.
+    var linksCutShort: [PeerLinkID] = []
     var signalsSeen = 0
     /// When an orderly shutdown has to be done.
     var shutdownDeadline = Instant.never
@@ -84,6 +88,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         now = SystemClock.now()
         nextProcessUpdate = now.instant
         nextRoomUpdate = now.instant
+        handler.beginPulses = { [unowned self] in beginPulses($0) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
     }
@@ -139,11 +144,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         let start = now.instant
         do throws(DiskFailure) {
             expire()
-            deliver(.turnEnded)
+            let wasShort = endTurn()
             try carryOut()
-            // What the log write of this turn made durable does not wait for the next one.
-            if try deliverFinished() {
-                deliver(.turnEnded)
+            // What the log write of this turn made durable does not wait for the next one. But after a long turn the peers are heard first, before any
+            // timeout is judged.
+            if wasShort, try deliverFinished() {
+                _ = endTurn()
                 try carryOut()
             }
         } catch {
@@ -299,6 +305,9 @@ package struct ServerOptions: Sendable {
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
     /// How long clients' input stays unread at most while the node says that it can wait.
     package var dozeTime = Nanoseconds.milliseconds(1)
+    /// How often pulses are sent, and for how long: a node whose turn takes longer may hang, and had better be replaced.
+    package var pulseInterval = Nanoseconds.milliseconds(25)
+    package var pulseTimeMax = Nanoseconds.milliseconds(30_000)
     /// So many turns in a row may do nothing before the loop slows down.
     package var emptyTurnsMax = 10_000
     package init() {}

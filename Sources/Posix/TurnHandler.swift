@@ -9,6 +9,8 @@ package protocol TurnHandler: AnyObject {
     var nextDeadline: Instant { get }
     /// Whether clients' input may stay unread for a moment.
     var clientsCanWait: Bool { get }
+    /// Set by the server; to be called within `turnEnded`, once at most, before work that may take long.
+    var beginPulses: ((Pulse) -> Void)? { get set }
     /// A client's output that has not left; nil when the client is not known.
     func output(of connection: ConnectionID) -> ByteBuffer?
     /// A peer link's output that has not left; nil when the link is not known.

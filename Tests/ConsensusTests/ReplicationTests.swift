@@ -225,6 +225,19 @@ import Testing
         #expect(cluster.violations == [])
     }
 
+    @Test func whatAPeerLacksStaysInMemoryAndWhatAllHaveGoes() {
+        var member = Solo(options: { $0.spareCacheBytesMax = 0 })
+        member.becomeServingLeader()
+        _ = member.propose("x")
+        member.drain()
+        member.sync()
+        member.accept(2, from: 2)
+        member.drain()
+        #expect(member.raft.appliedIndex == LogIndex(2) && member.raft.firstCachedIndex <= LogIndex(2))
+        member.accept(2, from: 3)
+        #expect(member.raft.firstCachedIndex == LogIndex(3))
+    }
+
     @Test func whatIsNotYetOnTheOwnDiskStaysInMemory() {
         var member = Solo(options: { $0.cacheBytesMax = 0 })
         member.becomeServingLeader()

@@ -23,6 +23,20 @@ import Testing
 
     // MARK: reading
 
+    @Test(arguments: ["GET a", "PING"]) func clientsCanWaitOnlyWhileWritesGatherAndNobodyAsksForMore(_ other: String) throws {
+        let (cluster, machine) = try start(3)
+        cluster.run(milliseconds: 600)
+        cluster.isDiskRunning = false
+        func canWait(after command: String) -> Bool? {
+            cluster.send(command + "\r\n", cluster.connect(machine), machine)
+            cluster.settle()
+            return machine.node?.clientsCanWait
+        }
+        #expect(canWait(after: "INCR a") == false)
+        #expect(canWait(after: "INCR a") == true)
+        #expect(canWait(after: other) == false)
+    }
+
     /// What the command in front waits for, and how that ends.
     enum Wait: CaseIterable { case reply, selection, unknownCommand, pause, room }
 

@@ -209,6 +209,15 @@ final class MiniCluster {
         return hasMoved || node.nextDeadline <= now.instant
     }
 
+    /// Gives bytes to the other end of a machine's link.
+    func transmit(_ bytes: [UInt8], from index: Int, on link: PeerLinkID) {
+        guard let other = wires["\(index)/\(link.rawValue)"], !silent.contains(index), !silent.contains(other.machine) else {
+            return
+        }
+        let machine = machines[other.machine]
+        bytes.withView { machine.node?.handle(.peerBytes(other.link, $0), now: clocks(machine), into: &machine.effects) }
+    }
+
     private func carryOut(_ index: Int) -> Bool {
         let machine = machines[index]
         guard let node = machine.node else { return false }
@@ -223,14 +232,7 @@ final class MiniCluster {
             let bytes = output.view.array
             output.consume(bytes.count)
             moved = true
-            if let other = wires["\(index)/\(link.rawValue)"], !silent.contains(index), !silent.contains(other.machine),
-                let peer = machines[other.machine].node
-            {
-                bytes.withView {
-                    peer.handle(
-                        .peerBytes(other.link, $0), now: clocks(machines[other.machine]), into: &machines[other.machine].effects)
-                }
-            }
+            transmit(bytes, from: index, on: link)
         }
         for (client, isEnabled) in effects.reading {
             if isEnabled { unread.remove(client.rawValue) } else { unread.insert(client.rawValue) }

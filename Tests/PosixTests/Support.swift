@@ -43,6 +43,7 @@ final class EchoHandler: TurnHandler {
     var exitsOnShutdown = true
     var closesHalfClosed = true
     var wantsTurns = false
+    var beginPulses: ((Pulse) -> Void)?
     var clientsCanWait = false
     /// What is answered to requests of HTTP; nil: their path.
     var webBody: String?

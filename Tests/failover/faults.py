@@ -75,7 +75,7 @@ def upgrades(old, new):
 
 
 def nothing(servers, happened):
-    """For planted losses, which must show as they are."""
+    """For planted losses, which must show as they are, and for stalls to compare with."""
     happened(None)
 
 

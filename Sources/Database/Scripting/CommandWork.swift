@@ -8,6 +8,8 @@ package struct ScriptMeter {
     var work = 0
     /// Whether the node's turn has taken long enough by its driver's clock. It only ends a slice, on which no result depends.
     package var isTurnLong: (() -> Bool)?
+    /// Called before anything is compiled or run: a single step of that may take long. No result depends on it either.
+    package var willWork: (() -> Void)?
 
     /// Counts elements that a search has passed.
     mutating func passed(elements: Int) { work &+= elements }

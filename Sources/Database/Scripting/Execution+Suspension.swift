@@ -54,6 +54,7 @@ extension Execution {
     func goOn(_ willReply: () -> Void) {
         guard isSuspended, let scriptEngine else { return check(false, "what goes on was suspended") }
         isSuspended = false
+        scriptMeter.willWork?()
         if scriptEngine.isAtWork { scriptEngine.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
     }

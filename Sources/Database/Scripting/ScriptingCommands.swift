@@ -8,6 +8,7 @@ extension ScriptingCommands {
     static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
 
     static func engine(of execution: Execution) -> ScriptEngine {
+        execution.scriptMeter.willWork?()
         if let engine = execution.scriptEngine { return engine }
         let engine = ScriptEngine(execution)
         execution.scriptEngine = engine
@@ -72,6 +73,7 @@ extension ScriptingCommands {
         if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
         guard let keys = keyCount(execution) else { return }
         if let engine = execution.scriptEngine, let script = engine.calledBefore(execution.arguments[1]) {
+            execution.scriptMeter.willWork?()
             if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
             return
         }

@@ -142,6 +142,14 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return .sent
     }
 
+    package func interject(_ socket: SocketID, _ buffer: ByteBuffer) -> Bool {
+        guard let stream = stream(of: socket) else { return lower.interject(socket, buffer) }
+        if stream.isBlocked || !stream.output.isEmpty { return true }
+        guard (try? stream.seal(from: buffer)) != nil, lower.interject(socket, stream.output) else { return false }
+        stream.consumeSent(from: buffer)
+        return buffer.isEmpty
+    }
+
     package func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {
         if stream(of: socket) == nil { lower.queueSend(socket, from: buffer) }
     }

@@ -1,0 +1,58 @@
+import Base
+import Glibc
+import Synchronization
+
+/// Repeats something on a thread of its own while the loop's thread is held up (docs/decisions/0057-pulses.md).
+final class Pacemaker {
+    /// Made by the loop's thread, which touches nothing that `beat` does from `begin` until `end` has returned; run under the lock alone.
+    private struct Order: @unchecked Sendable {
+        var since: Instant
+        var beat: () -> Void
+        var hasBeaten = false
+    }
+
+    private final class Shared: Sendable {
+        let state = Mutex<(order: Order?, isAwake: Bool)>((nil, false))
+    }
+
+    private let shared = Shared()
+    private let thread: WorkerThread<Void>
+
+    /// - Parameters:
+    ///   - interval: between two beats, and before the first one at least.
+    ///   - timeMax: after which there are no more.
+    /// - Throws: `system`.
+    init(interval: Nanoseconds, timeMax: Nanoseconds) throws(PosixError) {
+        thread = try WorkerThread(name: "kvd pulses", capacity: 1) { [shared] in
+            var isAwake = true
+            while isAwake {
+                usleep(UInt32(interval.rawValue / 1000))
+                isAwake = shared.state.withLock { state in
+                    if let order = state.order, (interval...timeMax).contains(SystemClock.instant() - order.since) {
+                        order.beat()
+                        state.order?.hasBeaten = true
+                    }
+                    state.isAwake = state.order != nil
+                    return state.isAwake
+                }
+            }
+        }
+    }
+
+    deinit { thread.stop() }
+
+    func begin(since: Instant, beat: @escaping () -> Void) {
+        let order = Order(since: since, beat: beat)
+        let wasAwake = shared.state.withLock { state in
+            check(state.order == nil, "pulses begin once in a turn")
+            defer { state = (order, true) }
+            return state.isAwake
+        }
+        if wasAwake { return }
+        let isTaken = thread.post(())
+        check(isTaken, "a thread that sleeps has no job")
+    }
+
+    /// Whether there was a beat since `begin`. None is under way afterwards.
+    func end() -> Bool { shared.state.withLock { $0.order.take()?.hasBeaten ?? false } }
+}

@@ -1,0 +1,74 @@
+import Base
+import Consensus
+import Testing
+
+@testable import Node
+
+/// What a node has its driver say while a script can't pause, and what the others make of it.
+@Suite struct PulseTests {
+    private let cluster: MiniCluster
+    private let leader: Int
+
+    init() throws {
+        cluster = try MiniCluster(3)
+        leader = cluster.elect()
+        try #require(leader >= 0)
+        cluster.run(milliseconds: 600)
+    }
+
+    /// What each node asks for when the leader gets a command.
+    private func pulses(of command: String) -> [Int: Pulse] {
+        var asked: [Int: Pulse] = [:]
+        for (index, machine) in cluster.machines.enumerated() { machine.node?.beginPulses = { asked[index] = $0 } }
+        _ = cluster.ask(command, cluster.machines[leader], milliseconds: 150)
+        return asked
+    }
+
+    /// Their nodes take no turn for two seconds.
+    private func standStill(_ pulses: [Int: Pulse]) {
+        cluster.paused = Set(pulses.keys)
+        for _ in 0..<80 {
+            for (index, pulse) in pulses { for link in pulse.links { cluster.transmit(pulse.frame, from: index, on: link) } }
+            cluster.run(milliseconds: 25)
+        }
+    }
+
+    private var leaders: [Int] { cluster.machines.indices.filter { cluster.machines[$0].node?.raft.role == .leader } }
+
+    @Test func onlyScriptsAskForThem() {
+        #expect(pulses(of: "SET a 1").isEmpty)
+        let known = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"
+        let library = ##"FUNCTION LOAD "#!lua name=a\nredis.register_function('f', function() end)""##
+        for command in ["SCRIPT LOAD 'return 1'", known, known, "EVAL 'return 2' 0", library, "FCALL f 0"] {
+            #expect(pulses(of: command).mapValues(\.links.count) == [0: 2, 1: 2, 2: 2], "\(command)")
+        }
+        #expect(Array(pulses(of: "EVAL_RO 'return 1' 0").keys) == [leader])
+        #expect(pulses(of: "SET a 1").isEmpty)
+    }
+
+    @Test(arguments: [true, false]) func nobodyIsElectedWhileTheyCome(fromLeader: Bool) throws {
+        let term = cluster.machines[leader].node?.raft.term
+        let asked = pulses(of: "EVAL 'return 1' 0").filter { ($0.key == leader) == fromLeader }
+        try #require(!asked.isEmpty)
+        standStill(asked)
+        cluster.paused = []
+        #expect(cluster.ask("INCR a", cluster.machines[leader], milliseconds: 600) == ":1\r\n")
+        #expect(leaders == [leader] && cluster.machines.allSatisfy { $0.node?.raft.term == term })
+    }
+
+    @Test func theyConfirmNoReadAndCommitNothing() {
+        let (asked, machine) = (pulses(of: "EVAL 'return 1' 0").filter { $0.key != leader }, cluster.machines[leader])
+        let (reader, writer) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.send("GET a\r\n", reader, machine)
+        cluster.send("INCR b\r\n", writer, machine)
+        standStill(asked)
+        #expect(leaders == [leader] && cluster.take(reader, machine).isEmpty && cluster.take(writer, machine).isEmpty)
+    }
+
+    @Test func aNodeThatNoLongerLeadsDelaysNoElection() throws {
+        let asked = pulses(of: "EVAL 'return 1' 0")
+        let (own, followers) = (try #require(asked[leader]), try #require(asked[(leader + 1) % 3]))
+        standStill([leader: Pulse(frame: followers.frame, links: own.links)])
+        #expect(leaders.contains { $0 != leader })
+    }
+}

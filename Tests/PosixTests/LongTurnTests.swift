@@ -1,0 +1,100 @@
+import Base
+import Glibc
+import Node
+import Testing
+
+@testable import Posix
+
+/// A loop that does not look at its sockets: while it dozes, and while a script holds it up.
+@Suite struct LongTurnTests {
+    /// A server with one client and one peer that have both said something, and so are on the ring where there is one.
+    private func start(_ mode: NetworkMode, _ options: ServerOptions = ServerOptions()) throws -> (
+        Harness, client: TestClient, peer: TestClient
+    ) {
+        let harness = try Harness(mode, options: options)
+        let (client, peer) = (try TestClient(port: harness.clientPort), try TestClient(port: harness.peerPort))
+        client.send("a")
+        peer.send("a")
+        try harness.turn(until: "both are heard") {
+            harness.handler.bytesFromClient[1] == 1 && harness.handler.events.contains("peer 1 says a")
+        }
+        try harness.turns(2)
+        return (harness, client, peer)
+    }
+
+    /// Has the next turn ask for pulses, and stand still until `isOver` or for `milliseconds`.
+    private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
+        harness.wish { effects in
+            harness.handler.linkOutputs[1]?.append("!")
+            effects.peerOutput.append(PeerLinkID(1))
+            harness.handler.beginPulses?(Pulse(frame: Array("p".utf8), links: [PeerLinkID(1)]))
+            for _ in 0..<milliseconds where !isOver() { usleep(1000) }
+        }
+        try harness.turns(1)
+    }
+
+    private func readToMark(_ harness: Harness, _ peer: TestClient) throws {
+        try harness.turn(until: "the turn's own output has come") {
+            peer.receive()
+            return peer.received.last == UInt8(ascii: "!")
+        }
+    }
+
+    @Test(arguments: [NetworkMode.auto, .epoll]) func pulsesLeaveWhileTheTurnLastsAndNoLonger(_ mode: NetworkMode) throws {
+        let (harness, _, peer) = try start(mode)
+        for _ in 0..<2 {
+            peer.received = []
+            try holdUp(harness, milliseconds: 20_000) {
+                peer.receive()
+                return peer.received.count >= 3
+            }
+            try harness.turns(20)
+            try readToMark(harness, peer)
+            #expect(peer.received.starts(with: "ppp".utf8))
+        }
+    }
+
+    @Test func noPulseComesIntoTheMiddleOfAFrame() throws {
+        let (harness, _, peer) = try start(.auto)
+        harness.wish { effects in
+            harness.handler.linkOutputs[1]?.append(zeros: 32 << 20)
+            effects.peerOutput.append(PeerLinkID(1))
+        }
+        try harness.turns(1)
+        // The socket has room again, and the loop does not know.
+        try holdUp(harness, milliseconds: 200) {
+            peer.receive()
+            return false
+        }
+        try readToMark(harness, peer)
+        #expect(peer.received.count == 32 << 20 + 1)
+    }
+
+    @Test func aTurnThatHangsIsNotCoveredForEver() throws {
+        var options = ServerOptions()
+        options.pulseTimeMax = .milliseconds(60)
+        let (harness, _, peer) = try start(.auto, options)
+        try holdUp(harness, milliseconds: 300)
+        try readToMark(harness, peer)
+        #expect(peer.received.count <= 3)
+    }
+
+    @Test(arguments: [NetworkMode.auto, .epoll]) func aPeerEndsADozeAndNothingIsLostInIt(_ mode: NetworkMode) throws {
+        let (harness, client, peer) = try start(mode)
+        let server = harness.server
+        client.send("b")
+        let before = SystemClock.instant()
+        for _ in 0..<2 { server.backend.doze(for: .milliseconds(20), heeding: server.peers.values, and: harness.disk.descriptor) }
+        #expect(SystemClock.instant() - before >= .milliseconds(20), "a client ends none")
+        peer.send("b")
+        try harness.turn(until: "the peer has ended it, and both are heard") {
+            if harness.handler.events.contains("peer 1 says b") { return harness.handler.bytesFromClient[1] == 2 }
+            // Longer than `turn(until:)` waits.
+            server.backend.doze(for: .milliseconds(21_000), heeding: server.peers.values, and: harness.disk.descriptor)
+            return false
+        }
+        harness.handler.clientsCanWait = true
+        client.send("c")
+        try harness.turn(until: "a client is heard while nobody else speaks") { harness.handler.bytesFromClient[1] == 3 }
+    }
+}
