@@ -43,6 +43,8 @@ package struct Progress: Sendable {
     var probeSentAt: Instant?
     /// When a message of the leader's own term came from the peer last (its election counts as one).
     var lastHeard = Instant(nanoseconds: 0)
+    /// When it last said that it lives and can answer nothing (`Raft.noteBusy`).
+    var lastBusy = Instant(nanoseconds: 0)
     /// When anything that proves leadership was sent last.
     var lastSent = Instant(nanoseconds: 0)
     /// Smoothed time from an append to its acknowledgement, the peer's sync included.

@@ -280,7 +280,7 @@ extension Raft {
         let active = configuration.isQuorum { node in
             if node == id { return true }
             guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
-            return now - peers[position].lastHeard < limit
+            return now - max(peers[position].lastHeard, peers[position].lastBusy) < limit
         }
         if !active {
             meets("leaderWithoutQuorum")

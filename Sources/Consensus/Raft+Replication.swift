@@ -295,6 +295,12 @@ extension Raft {
         if transfer?.target == peer { transfer = nil }
     }
 
+    /// A follower of this term lives, and can't answer for now. The leader does not step down for its silence, and counts on it for nothing else.
+    package mutating func noteBusy(_ peer: NodeID, now: Now) {
+        advance(now)
+        if role == .leader, let position = position(of: peer) { progress[position].lastBusy = clock }
+    }
+
     /// Connected, and heard of within an election timeout.
     func isActive(_ peer: Progress) -> Bool {
         peer.isConnected && clock - peer.lastHeard < options.electionTimeoutMax

@@ -235,6 +235,8 @@ extension Node {
     func peerBytes(_ link: PeerLinkID, _ bytes: ByteView) {
         guard let link = links[link.rawValue], !link.isClosing else { return }
         link.heardAt = now.instant
+        // Its answers to the pulses may stand behind megabytes of proposals.
+        if hasAskedForPulses, link.isOpen, let peer = link.peer { group.raft.noteBusy(peer, now: now) }
         if !maySpeak {
             // A hello names this run: it is not spoken before the run's start is on disk.
             if link.input.count > (link.isDialled ? 1 << 20 : PeerFrame.helloBytesMax * 4) { return closeLink(link) }

@@ -18,16 +18,16 @@ extension Node {
     func askForPulses() {
         mayAskForPulses = false
         guard let beginPulses, maySpeak, group.machine.clusterVersion >= .third else { return }
+        hasAskedForPulses = true
         let frame = ByteBuffer(capacity: 64)
         let start = PeerFrame.begin(.pulse, group: group.id, colour: .none, in: frame)
         frame.append(integer: group.raft.term.rawValue)
         frame.append(byte: group.raft.role == .leader ? 1 : 0)
         PeerFrame.end(start, in: frame)
-        // A pulse overtakes what this turn has for the link; who has spoken on it has had the hello.
         beginPulses(Pulse(frame: frame.view.array, links: links.values.filter { $0.isOpen && $0.hasSpoken }.map(\.id)))
     }
 
-    /// Counts as a heartbeat, or the answer to one, that commits nothing and confirms no read: it only delays an election.
+    /// The leader's counts as a heartbeat that commits nothing; a follower's keeps the leader from stepping down.
     func takePulse(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let leads = reader.integer(UInt8.self) else {
@@ -35,8 +35,8 @@ extension Node {
             return closeLink(link)
         }
         guard term == group.raft.term.rawValue, group.raft.leader == (leads == 1 ? peer : id) else { return }
-        let body: Message.Body =
-            leads == 1 ? .heartbeat(.init(commitIndex: .zero, readRound: 0)) : .heartbeatResponse(readRound: 0)
+        if leads != 1 { return group.raft.noteBusy(peer, now: now) }
+        let body = Message.Body.heartbeat(.init(commitIndex: .zero, readRound: 0))
         group.raft.receive(Message(from: peer, to: id, term: group.raft.term, body: body), now: now, random: random.next())
     }
 }

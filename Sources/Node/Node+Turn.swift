@@ -11,7 +11,7 @@ extension Node {
 
     func endTurn() {
         isTurnWanted = false
-        mayAskForPulses = true
+        (mayAskForPulses, hasAskedForPulses) = (true, false)
         defer { mayAskForPulses = false }
         closeSilentLinks()
         wakeSleepers()

@@ -129,6 +129,8 @@ package final class Node {
     /// The driver's, where it can send pulses (`Node+Pulses`). Called within `turnEnded`, once at most.
     package var beginPulses: ((Pulse) -> Void)?
     var mayAskForPulses = false
+    /// The last turn did, and may have been long.
+    var hasAskedForPulses = false
     /// When a command was last taken that does not go through the log.
     var servedDirectlyAt = Instant(nanoseconds: 0)
     /// Work counted by the end of the last turn, and how fast what is behind it goes.

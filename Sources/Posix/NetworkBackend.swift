@@ -78,10 +78,9 @@ package protocol NetworkBackend: AnyObject {
     func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID
     /// Sends what is in `buffer` and consumes what the kernel took.
     func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome
-    /// Sends a few bytes behind all that `send` was given, or nothing where that is `blocked`. Another thread may call it while the owner's calls nothing.
-    ///
-    /// - Returns: false where a part may have left: the owner has to close the connection.
-    func interject(_ socket: SocketID, _ buffer: ByteBuffer) -> Bool
+    /// Sends what the socket takes at once, and consumes that; the next `send` meets whatever is wrong. Another thread may call it while the owner's
+    /// calls nothing.
+    func interject(_ socket: SocketID, from buffer: ByteBuffer)
     /// Offers a buffer that is about to be given to `send`, so that many leave with one system call. Nothing else is called, and the buffer stays as it is,
     /// until `sendQueued`.
     func queueSend(_ socket: SocketID, from buffer: ByteBuffer)

@@ -90,7 +90,10 @@ extension Server {
 
     func sendOutput(of link: PeerLinkID) {
         guard let socket = peers[link], let buffer = handler.output(of: link) else { return }
-        if case .broken(let reason) = backend.send(socket, from: buffer) {
+        var outcome = SendOutcome.sent
+        if let ahead = outputAhead[link] { outcome = backend.send(socket, from: ahead) }
+        if case .sent = outcome { outcome = backend.send(socket, from: buffer) }
+        if case .broken(let reason) = outcome {
             logger.log(.debug, "peer link \(link.rawValue) closed: \(reason)")
             setOwner(of: socket, .none)
             peers[link] = nil
@@ -142,7 +145,7 @@ extension Server {
         lost(connection, socket)
     }
 
-    func closePeer(_ link: PeerLinkID) {
+    private func closePeer(_ link: PeerLinkID) {
         guard let socket = peers[link] else { return }
         backend.close(socket)
         setOwner(of: socket, .none)

@@ -50,8 +50,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var dialler: Dialler
     /// Made for the first script (`Server+Pulses`).
     var pacemaker: Pacemaker?
-    /// Links that have not taken a whole pulse: nothing can follow it.
-    var linksCutShort: [PeerLinkID] = []
+    /// The last turn took so long that pulses were sent.
+    var wasHeldUp = false
+    /// What has to leave on a link before the node's output: what that held when pulses began, and pulses.
+    var outputAhead: [PeerLinkID: ByteBuffer] = [:]
     var signalsSeen = 0
     /// When an orderly shutdown has to be done.
     var shutdownDeadline = Instant.never
@@ -132,6 +134,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
                 until = asked
             }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
+            if wasHeldUp { try catchUp() }
             emptyTurns = hasEvents || wake > asked ? 0 : emptyTurns + 1
         } catch {
             throw .failed(error)
@@ -144,12 +147,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         let start = now.instant
         do throws(DiskFailure) {
             expire()
-            let wasShort = endTurn()
+            endTurn()
             try carryOut()
             // What the log write of this turn made durable does not wait for the next one. But after a long turn the peers are heard first, before any
             // timeout is judged.
-            if wasShort, try deliverFinished() {
-                _ = endTurn()
+            if !wasHeldUp, try deliverFinished() {
+                endTurn()
                 try carryOut()
             }
         } catch {

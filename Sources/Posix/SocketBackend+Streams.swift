@@ -81,11 +81,10 @@ extension SocketBackend {
         return .sent
     }
 
-    package func interject(_ socket: SocketID, _ buffer: ByteBuffer) -> Bool {
-        guard let index = index(of: socket), slots[index].role == .open, !slots[index].isBlocked else { return true }
+    package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
+        guard let index = index(of: socket), slots[index].role == .open else { return }
         // Nothing is counted or closed: figures and ring are the owner's thread's.
         buffer.consume(max(0, Glibc.send(slots[index].descriptor, buffer.view.start, buffer.count, coracle_msg_nosignal())))
-        return buffer.isEmpty
     }
 
     package func hasEnded(_ socket: SocketID) -> Bool {

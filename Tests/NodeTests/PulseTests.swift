@@ -65,6 +65,14 @@ import Testing
         #expect(leaders == [leader] && cluster.take(reader, machine).isEmpty && cluster.take(writer, machine).isEmpty)
     }
 
+    @Test(arguments: 1...2) func aBusyFollowerIsNeitherWaitedForNorHandedTheLeadership(_ distance: Int) {
+        let (busy, other) = ((leader + distance) % 3, (leader + 3 - distance) % 3)
+        standStill(pulses(of: "EVAL 'return 1' 0").filter { $0.key == busy })
+        #expect(cluster.ask("GET a", cluster.machines[leader], milliseconds: 1) == "$-1\r\n")
+        #expect(cluster.ask("KV.TRANSFER-LEADER", cluster.machines[leader]) == "+OK\r\n")
+        #expect(leaders == [other])
+    }
+
     @Test func aNodeThatNoLongerLeadsDelaysNoElection() throws {
         let asked = pulses(of: "EVAL 'return 1' 0")
         let (own, followers) = (try #require(asked[leader]), try #require(asked[(leader + 1) % 3]))

@@ -25,9 +25,9 @@ import Testing
     /// Has the next turn ask for pulses, and stand still until `isOver` or for `milliseconds`.
     private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
         harness.wish { effects in
+            harness.handler.beginPulses?(Pulse(frame: Array("p".utf8), links: [PeerLinkID(1)]))
             harness.handler.linkOutputs[1]?.append("!")
             effects.peerOutput.append(PeerLinkID(1))
-            harness.handler.beginPulses?(Pulse(frame: Array("p".utf8), links: [PeerLinkID(1)]))
             for _ in 0..<milliseconds where !isOver() { usleep(1000) }
         }
         try harness.turns(1)
@@ -54,20 +54,40 @@ import Testing
         }
     }
 
-    @Test func noPulseComesIntoTheMiddleOfAFrame() throws {
+    @Test func afterALongTurnAPeerIsHeardBehindManyClients() throws {
+        let (harness, _, peer) = try start(.auto)
+        let clients = try (0..<300).map { _ in try TestClient(port: harness.clientPort) }
+        for client in clients { client.send("a") }
+        try harness.turn(until: "all are heard") { harness.handler.bytesFromClient.count == 301 }
+        try harness.turns(2)
+        try holdUp(harness, milliseconds: 20_000) {
+            peer.receive()
+            return !peer.received.isEmpty
+        }
+        for client in clients + [peer] { client.send("b") }
+        // Until the server's socket has them.
+        var unacknowledged: Int32 = 1
+        for _ in 0..<20_000 where unacknowledged > 0 {
+            usleep(1000)
+            _ = ioctl(peer.descriptor, UInt(TIOCOUTQ), &unacknowledged)
+        }
+        try harness.turns(1)
+        #expect(harness.handler.events.contains("peer 1 says b"))
+    }
+
+    @Test(arguments: [true, false]) func pulsesFollowAFrameThatHadLeftByHalf(isRead: Bool) throws {
         let (harness, _, peer) = try start(.auto)
         harness.wish { effects in
-            harness.handler.linkOutputs[1]?.append(zeros: 32 << 20)
+            harness.handler.linkOutputs[1]?.append(zeros: 12 << 20)
             effects.peerOutput.append(PeerLinkID(1))
         }
         try harness.turns(1)
-        // The socket has room again, and the loop does not know.
-        try holdUp(harness, milliseconds: 200) {
-            peer.receive()
-            return false
+        try holdUp(harness, milliseconds: isRead ? 20_000 : 100) {
+            if isRead { peer.receive() }
+            return peer.received.count > 12 << 20
         }
         try readToMark(harness, peer)
-        #expect(peer.received.count == 32 << 20 + 1)
+        #expect(peer.received.withView { $0.firstIndex(of: UInt8(ascii: isRead ? "p" : "!")) } == 12 << 20)
     }
 
     @Test func aTurnThatHangsIsNotCoveredForEver() throws {

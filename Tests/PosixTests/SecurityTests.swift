@@ -27,7 +27,7 @@ import Testing
             taken += count
             return buffer.isEmpty ? .sent : .blocked
         }
-        func interject(_ socket: SocketID, _ buffer: ByteBuffer) -> Bool { send(socket, from: buffer) == .sent }
+        func interject(_ socket: SocketID, from buffer: ByteBuffer) { _ = send(socket, from: buffer) }
         func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { taken - arrived <= rest }
         func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}

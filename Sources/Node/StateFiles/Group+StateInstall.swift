@@ -62,8 +62,8 @@ extension Group {
         node.answerSave { node.replyError($0, "ERR a state file of the leader took the place of the state; try again") }
         self.machine = machine
         _ = followVersion()
-        machine.loadLibraries()
         node.timeScripts(of: machine)
+        machine.loadLibraries()
         machine.awaitOrders(afterEach: node.options.scriptStretch)
         if !isPlanted("installWithoutAudience") { machine.execution.deliveries.audience = (node.id, node.incarnation) }
         machine.execution.deliveries.showsCalls = !node.monitors.isEmpty

@@ -142,12 +142,13 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return .sent
     }
 
-    package func interject(_ socket: SocketID, _ buffer: ByteBuffer) -> Bool {
-        guard let stream = stream(of: socket) else { return lower.interject(socket, buffer) }
-        if stream.isBlocked || !stream.output.isEmpty { return true }
-        guard (try? stream.seal(from: buffer)) != nil, lower.interject(socket, stream.output) else { return false }
-        stream.consumeSent(from: buffer)
-        return buffer.isEmpty
+    package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
+        guard let stream = stream(of: socket) else { return lower.interject(socket, from: buffer) }
+        while !buffer.isEmpty, (try? stream.seal(from: buffer)) != nil {
+            lower.interject(socket, from: stream.output)
+            stream.consumeSent(from: buffer)
+            if !stream.output.isEmpty { return }
+        }
     }
 
     package func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {
