@@ -31,6 +31,7 @@ extension Node {
         connection.isBlocked = true
         blockedClients += 1
         if halfClosed.contains(connection.id) { closeBlocked(connection) }
+        regulateReading(connection)
     }
 
     func endBlocked(_ connection: ClientConnection) {

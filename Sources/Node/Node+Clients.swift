@@ -105,19 +105,22 @@ extension Node {
     /// without its doing: earlier replies, room, the end of a pause, the start of the node. All of these end by themselves.
     ///
     /// What only the client can end never pauses it. A command that is cut needs the bytes to come. And most libraries read no reply before
-    /// they have sent a whole pipeline: a client that is behind, on whose reading its other waits hang, must be let finish. There the
-    /// limit is the one on input.
+    /// they have sent a whole pipeline: a client that is behind, on whose reading its other waits hang, must be let finish. Nor does a wait
+    /// for data, which may never end: unread, the client's close would go unseen. There the limit is the one on input.
     func regulateReading(_ connection: ClientConnection) {
         let limit = options.limits.clientWaitingBytesMax
         if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
-        let endsByItself = connection.isStalled && !connection.isBehind || takesNoCommands
+        let endsByItself = connection.isStalled && !connection.isBehind && !connection.isBlocked || takesNoCommands
         let isPaused = endsByItself && connection.input.count > limit
         if isPaused != connection.isReadingPaused {
             connection.isReadingPaused = isPaused
             effects.reading.append((connection.id, enabled: !isPaused))
         }
         if endsByItself || connection.input.count <= options.limits.clientInputBytesMax { return }
-        let reason = connection.isBehind ? "and it does not read its replies" : "and hold no whole command"
+        let reason =
+            connection.isBehind
+            ? "and it does not read its replies"
+            : connection.isBlocked ? "behind a command that waits for data" : "and hold no whole command"
         log(
             .warning,
             "closed client \(connection.address): \(connection.input.count) bytes of input are over the limit of \(options.limits.clientInputBytesMax), \(reason)"

@@ -37,6 +37,15 @@ import Testing
         #expect(canWait(after: other) == false)
     }
 
+    /// Else its close goes unseen: it keeps its place in the line, and what it sent is carried out at the next push.
+    @Test func aClientThatWaitsForDataIsReadHoweverMuchItSends() throws {
+        let (cluster, machine) = try start { $0.limits.clientWaitingBytesMax = 10 }
+        let client = cluster.connect(machine)
+        cluster.send("BLPOP queue 0\r\nSET key \(String(repeating: "v", count: 100))\r\n", client, machine)
+        cluster.run(milliseconds: 5)
+        #expect(machine.node?.blockedClients == 1 && cluster.unread.isEmpty)
+    }
+
     /// What the command in front waits for, and how that ends.
     enum Wait: CaseIterable { case reply, selection, unknownCommand, pause, room }
 
