@@ -74,6 +74,21 @@ package struct CodeBug: Sendable {
         .init("transferForEver", "A handover of the leadership is never given up: no write is taken any more."),
         .init(
             "keepMatchOfReturning", "A leader still believes what a wiped node had acknowledged: that node never gets its state."),
+        .init(
+            "ignorePreVoteTerm",
+            "A refused pre-vote does not teach its term: where one has the newer term and the other the newer log, two of three elect nobody."
+        ),
+        .init(
+            "silentToOlderTerm",
+            "Messages of an older term get no answer: a node whose term ran ahead stays out while the leader lasts."),
+        .init("installKeepsOtherLog", "A longer log of another history survives an installation: the node stops, or differs."),
+        .init(
+            "installAtBaseAgain",
+            "A follower that stands just where the leader's log begins is offered a state file again and again: it stays behind."),
+        .init(
+            "installKeepsOpenChange",
+            "A change of the members that was never committed outlives an installation: majorities that do not meet."),
+        .init("dropLearnerReads", "A node that has no vote yet gets no read index: its clients wait for ever."),
         // Storage.
         .init(
             "forgetHardState", "When segments are let go of, term and vote are not stated again: a node votes twice in a term."),

@@ -81,7 +81,7 @@ struct FrameFuzz: FuzzTarget {
         case .clientAddress:
             guard let address = ClientAddress(text: frame.payload.text) else { return nil }
             return ClientAddress(text: address.text) == address ? nil : "a client address is written as another one"
-        case .refusal, .presence, .message, .removal, .challenge, .proof:
+        case .refusal, .presence, .message, .removal, .pulse, .challenge, .proof:
             return nil
         }
     }

@@ -147,6 +147,9 @@ func kinds(_ failures: [Failure]) -> String {
 /// Reads the cut that is asked for, and runs.
 func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) -> Int32 {
     var request = request
+    if request.count > 1 || isCatalogue, request.first > 1 << 63 {
+        return fail("several seeds begin at 2^63 at most", usageExitCode)
+    }
     if request.isQuiet && (request.crowd || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster has neither a crowd nor a planted bug", usageExitCode)
     }
@@ -165,8 +168,8 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
                 "this build has no bugs in its code; 'swift build -c release --traits Simulation' makes one that has",
                 usageExitCode)
         }
-        if shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
-            return fail("--shrink and --history are for one seed", usageExitCode)
+        if trace || shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
+            return fail("--trace, --shrink and --history are for one seed", usageExitCode)
         }
         if shrinks {
             if request.historyPath != nil || request.isJSON {
@@ -193,7 +196,9 @@ func fail(_ text: String, _ code: Int32) -> Int32 {
 
 func main() -> Int32 {
     let seed = Argument<UInt64>("seed", help: "The first seed.")
-    let count = Option<UInt64>("count", default: 1, help: "How many seeds to run, from the first on.")
+    let count = Option<UInt64>("count", default: 1, help: "How many seeds to run, from the first on.") {
+        (1...1_000_000_000).contains($0) ? nil : "a number from 1 to 1000000000"
+    }
     let variant = Option<UInt64>(
         "variant", default: 0,
         help: "Another course of events for the same options; long runs try some for seeds that met what is rare.")
@@ -201,8 +206,15 @@ func main() -> Int32 {
         (1...9).contains($0) ? nil : "a number from 1 to 9"
     }
     let duration = Option<UInt64>(
-        "duration", placeholder: "ms", help: "How long things may fail, in simulated milliseconds, instead of the seed's choice.")
-    let fault = Option<Fault>("fault", help: "A bug to plant. The exit code is then 0 if it is found, and 1 if not.")
+        "duration", placeholder: "ms", help: "How long things may fail, in simulated milliseconds, instead of the seed's choice."
+    ) {
+        $0 <= 1_000_000_000 ? nil : "a number up to 1000000000"
+    }
+    let fault = Option<Fault>(
+        "fault",
+        help:
+            "A bug to plant; docs/internals/simulation.md has the names. Without --shrink the exit code is then 0 if it is found, and 1 if not."
+    )
     let crowd = Flag(
         "crowd",
         help:
@@ -251,7 +263,7 @@ func main() -> Int32 {
         return usageExitCode
     case .run(_, let values):
         let request = Request(
-            first: values[seed], count: max(values[count], 1), variant: values[variant], nodes: values[ifGiven: nodes],
+            first: values[seed], count: values[count], variant: values[variant], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
             crowd: values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from], isJSON: values[json],
             jobs: values[jobs],

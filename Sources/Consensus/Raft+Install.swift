@@ -38,7 +38,7 @@ extension Raft {
             return .notNeeded
         }
         if !writes.isEmpty { meets("installUnderWrites") }
-        let isKept = log.term(at: index) == entryTerm
+        let isKept = log.term(at: index) == entryTerm || isPlanted("installKeepsOtherLog") && index <= log.lastIndex
         if isKept {
             log.compact(through: index)
             for position in writes.indices { writes[position].lastIndex = max(writes[position].lastIndex, index) }
@@ -58,7 +58,11 @@ extension Raft {
         if isKept {
             if configurations.settle(through: index) { followConfigurations() }
         } else {
-            configurations = ConfigurationHistory(.init(index: index, configuration: configuration ?? self.configuration))
+            configurations = ConfigurationHistory(
+                .init(
+                    index: index,
+                    configuration: isPlanted("installKeepsOpenChange") && configurations.items.count > 1
+                        ? self.configuration : configuration ?? self.configuration))
             followConfigurations()
         }
         check(durableIndex <= writtenIndex && writtenIndex <= log.lastIndex, "what is durable is in the log")

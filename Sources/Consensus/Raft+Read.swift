@@ -28,6 +28,7 @@ extension Raft {
 
     mutating func receiveReadIndexRequest(_ id: UInt64, from peer: NodeID) {
         guard role == .leader, position(of: peer) != nil else { return }
+        if isPlanted("dropLearnerReads"), !configuration.isVoter(peer) { return }
         reads.gathering.append(.init(id: id, origin: peer))
     }
 

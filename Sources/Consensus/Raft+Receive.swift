@@ -15,9 +15,10 @@ extension Raft {
         if message.term > term {
             // Whoever is in the group says so too; a member that was removed must not end a leadership.
             if message.body.isAnswer, position(of: message.from) == nil { return }
+            if isPlanted("ignorePreVoteTerm"), case .preVoteResponse(granted: false) = message.body { return }
             guard enter(message) else { return }
         } else if message.term < term, !(isPlanted("takeStaleAnswers") && message.body.isAnswer) {
-            answerStale(message)
+            if !isPlanted("silentToOlderTerm") { answerStale(message) }
             return
         }
         if role == .leader, message.term == term, let position = position(of: message.from) {

@@ -93,7 +93,8 @@ extension Raft {
     /// Asks where the logs meet, with the entries that would come next as far as they are small and at hand.
     mutating func sendProbe(to position: Int, bytesMax: Int) {
         let next = progress[position].nextIndex
-        guard next > log.baseIndex else {
+        guard next > log.baseIndex, !(isPlanted("installAtBaseAgain") && log.baseIndex > .zero && next == log.baseIndex.next)
+        else {
             sendInstall(to: position)
             return
         }
@@ -230,6 +231,7 @@ extension Raft {
         guard role == .leader, progress[position].state == .replicate,
             progress[position].inFlight.count < options.inFlightMax,
             let first = entries.first, let last = entries.last, first.index == progress[position].nextIndex,
+            first.index > log.baseIndex,
             last.index.rawValue - first.index.rawValue == UInt64(entries.count - 1),
             log.term(at: first.index) == first.term, log.term(at: last.index) == last.term
         else { return }

@@ -84,5 +84,8 @@ import Testing
         let hidden = try Self.run(["1", "--count", "2", "--duration", "300", "--nodes", "1", "--fault", "secondLeader"])
         #expect(hidden.code == 1)
         #expect(try Self.run(["--fault", "nothing"]).code == 64)
+        for wrong in ["1 --count 0", "\(UInt64.max) --count 2", "1 --duration \(Int64.max)", "1 --count 2 --trace"] {
+            #expect(try Self.run(wrong.split(separator: " ").map(String.init)).code == 64, "\(wrong)")
+        }
     }
 }

@@ -8,6 +8,7 @@ package struct Timeline {
     /// By node, from 1: what it is now, and its last lines.
     private var lanes: [Character] = []
     private var events: [[String]] = []
+    private var ofClients: [String] = []
     private var rows: [(time: Substring, lanes: [Character], text: String)] = []
 
     package init() {}
@@ -18,6 +19,7 @@ package struct Timeline {
         guard line.first != " ", words.count > 3, words[1] == "s" else { return }
         let text = words.dropFirst(2).joined(separator: " ")
         guard words[2] == "node", words.count > 4, let node = Int(words[3]), (1...64).contains(node) else {
+            if words[2] == "client" { ofClients = ofClients.suffix(2 * Timeline.eventsMax - 1) + [line] }
             if ["fault:", "blocked:", "phase:", "members", "the"].contains(words[2]) { addRow(words[0], lanes, text) }
             return
         }
@@ -56,6 +58,7 @@ package struct Timeline {
             lines.append(pad(row.time, 10) + marks.joined() + "   " + row.text)
         }
         for (node, last) in events.enumerated() { lines += ["", "last events of node \(node + 1):"] + last.map { "  " + $0 } }
+        if !ofClients.isEmpty { lines += ["", "last events of clients:"] + ofClients.map { "  " + $0 } }
         return lines
     }
 }

@@ -25,6 +25,8 @@ enum Event: Sendable {
     case fault
     /// A fault that has waited for its moment strikes.
     case ambush
+    /// Looks whether a bare majority has its leader.
+    case calm
     /// A partition ends, if it is still this one.
     case heal(partition: UInt64)
     /// A disk or the network is as fast as usual again.

@@ -56,11 +56,17 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case relayLeadership
     /// The power goes in the middle of a long write, and only some of its sectors reach the disk.
     case tearWrite
+    /// The leader is cut off with a burst of writes, or with the next change of the members: its log grows longer than the one that counts.
+    case strandLeader
+    /// The next candidate is cut off before anybody hears of its term.
+    case strandCandidate
+    /// A minority goes down and stays so, and all else heals: the others have to agree on a leader (`Simulation+Calm`).
+    case bareMajority
 
     /// What harsh runs add (`Simulation+Harshness`).
     static let harsh: [FaultKind] = [
         .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
-        .relayLeadership, .tearWrite,
+        .relayLeadership, .tearWrite, .strandLeader, .strandCandidate, .bareMajority,
     ]
 
     /// Machines that come back with less than they had (`Simulation+Losses`).

@@ -25,7 +25,19 @@ extension RunOptions {
         var kinds = FaultKind.harsh
         random.permute(&kinds)
         let weight = max(1, faultWeights.reduce(0) { $0 + $1.weight } / 4)
-        faultWeights += kinds.prefix(3 + random.index(below: 3)).map { ($0, weight) }
+        faultWeights += kinds.prefix(3 + random.index(below: 4)).map { ($0, weight) }
+        // Logs that differ, where logs are shortest.
+        if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.strandLeader, 4 * weight)) }
+        if degree >= 2, stateFiles.tailBytes == 0, faultWeights.contains(where: { $0.kind == .strandLeader }) {
+            // A burst becomes many entries, and no limit holds it back.
+            let usual = NodeLimits()
+            (limits.batchBytesMax, limits.entryBytesMax) = (64, 64)
+            (limits.clientProposalsMax, limits.proposalBytesMax) = (usual.clientProposalsMax, usual.proposalBytesMax)
+            (limits.proposalWindowBytes, limits.wholeBytesMax) = (usual.proposalWindowBytes, usual.wholeBytesMax)
+            raft.uncommittedBytesMax = 64 << 20
+            // One by one, with a new segment for every third, hundreds of them take a slow disk longer than a run may stand still.
+            raft.appendBytesMax = max(raft.appendBytesMax, 4096)
+        }
     }
 
     /// Short timeouts and a few kinds of short faults: dozens of leaders, logs that differ, and nodes that fall behind the log.

@@ -17,7 +17,7 @@ extension Simulation {
         guard phase == .safety else { return }
         queue.schedule(.fault, at: time + faultRandom.exponential(mean: options.faultInterval))
         // A plot needs quiet to come off.
-        if plot != nil { return }
+        if !maySpring { return }
         if options.lurksOneIn > 0, !isLurking, faultRandom.chance(1, in: options.lurksOneIn) {
             isLurking = true
             return
@@ -29,7 +29,7 @@ extension Simulation {
     func strikeDrawn() throws(Violation) {
         repeat {
             try strike(drawFault())
-        } while plot == nil && options.coincidesOneIn > 0 && faultRandom.chance(1, in: options.coincidesOneIn)
+        } while maySpring && options.coincidesOneIn > 0 && faultRandom.chance(1, in: options.coincidesOneIn)
     }
 
     private func drawFault() -> FaultKind {
@@ -75,6 +75,12 @@ extension Simulation {
         case .stallAllDisks: stall(machines)
         case .slowLink, .cutLink: disturbLink(kind)
         case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
+        case .strandLeader:
+            if options.changesMembers { strandsAtChange = true } else if let machine = leader() { strand(machine) }
+        case .strandCandidate:
+            strandsCandidate = true
+            askForTransfer()
+        case .bareMajority: try beginCalm()
         case .tearWrite: faultRandom.choice(of: machines).trap = .longWrite
         case .transferLeadership: askForTransfer()
         case .relayLeadership:

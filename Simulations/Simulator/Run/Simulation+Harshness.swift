@@ -94,6 +94,26 @@ extension Simulation {
         }
     }
 
+    /// Cuts a node off for longer than an election takes, and has one of its clients send a burst of writes.
+    func strand(_ machine: Machine) {
+        (strandsAtChange, strandsCandidate) = (false, false)
+        separate([machine.index])
+        queue.schedule(
+            .heal(partition: partition), at: time + options.raft.electionTimeoutMax + Nanoseconds(faultSpan().rawValue * 2))
+        for client in clients {
+            guard case .worker = client.role, let link = client.link, link.machines[1] == machine.index else { continue }
+            let (burst, words) = (ByteBuffer(), [Array("DEL".utf8), [UInt8](repeating: UInt8(ascii: "-"), count: 60)])
+            // Where commands go in pieces or a few at a time, a long one would take the whole run.
+            for _ in 0..<1 + faultRandom.index(below: options.limits.entryBytesMax <= 64 ? 150 : 10) {
+                appendRequest(words, to: burst)
+                client.waiting.append(.any)
+            }
+            // Its timer was for the next batch, and would be taken for the end of its patience.
+            client.epoch += 1
+            return transmit(burst.view.array, on: link, from: 0)
+        }
+    }
+
     /// A node tells its operator of something: a fault that lurks may take that for its moment.
     func noticeNews() {
         guard isLurking, faultRandom.chance(1, in: 3) else { return }
@@ -108,7 +128,7 @@ extension Simulation {
     }
 
     /// A plot needs quiet.
-    var maySpring: Bool { phase == .safety && plot == nil }
+    var maySpring: Bool { phase == .safety && plot == nil && calm == nil }
 
     /// Takes the effects away that lie behind the machine's crash point. False where this turn does not get there.
     func cutShort(_ effects: inout NodeEffects, _ machine: Machine) -> Bool {

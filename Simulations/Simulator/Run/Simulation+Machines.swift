@@ -80,7 +80,9 @@ extension Simulation {
         } else if !machine.isUpgraded {
             machine.isUpgraded = machine.run > 0 && machine.random.chance(1, in: 2)
         } else if !options.changesMembers, machines.contains(where: { $0 !== machine && !$0.isUpgraded }) {
-            machine.isUpgraded = !machine.random.chance(1, in: 4)
+            // Who has not noticed the end of its last run still takes it for upgraded (docs/decisions/0052-cluster-versions.md).
+            let isMissed = !links.contains { $0?.machines[0] != nil && $0?.machines.contains(machine.index) == true }
+            machine.isUpgraded = !(isMissed && machine.random.chance(1, in: 3))
         }
     }
 

@@ -60,6 +60,8 @@ extension Simulation {
         }
         noteRemembered(machine, node)
         try noticeStateFile(machine, node)
+        if strandsAtChange, maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) { strand(machine) }
+        if strandsCandidate, maySpring, raft.role == .candidate { strand(machine) }
         if plot != nil { try advancePlot(machine) }
     }
 

@@ -24,6 +24,7 @@ extension Simulation {
     func advancePhase() throws(Violation) {
         switch phase {
         case .safety:
+            if calm != nil { return queue.schedule(.phase, at: time + Simulation.lookEvery) }
             try heal()
             enter(.answering)
             for client in clients { client.putsBefore = work?.puts ?? 0 }

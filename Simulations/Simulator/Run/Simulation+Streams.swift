@@ -66,7 +66,14 @@ extension Simulation {
     }
 
     func takeStreamed(_ step: StreamStep, _ reply: Reply, _ client: Client) throws(Violation) {
-        note("client \(client.index) streams: \(step) → \(reply), on connection \(client.connection)")
+        var command: String {
+            switch step {
+            case .increment: "INCR \(counter(client.index))"
+            case .own: "GET \(counter(client.index))"
+            case .other(let index, _): "GET \(counter(index))"
+            }
+        }
+        note("client \(client.index) streams: \(command) → \(reply), at node \((client.link?.machines[1] ?? -1) + 1)")
         if isRefusal(reply) { return }
         guard let value = reply == .null ? 0 : reply.wholeNumber else {
             throw Violation(.reply, "client \(client.index) reads a counter and gets \(reply)")
@@ -87,7 +94,7 @@ extension Simulation {
         if value < least || value > least + client.stream.loose {
             throw Violation(
                 .linearizability,
-                "client \(client.index) has the counter \(client.stream.value), and its next reply of the same connection says \(value), not \(least)"
+                "client \(client.index) alone changes its counter and last saw \(client.stream.value); its next command, \(command), gives \(value), not \(least)"
                     + (client.stream.loose > 0 ? " to \(least + client.stream.loose)" : ""))
         }
         client.stream.loose -= value - least

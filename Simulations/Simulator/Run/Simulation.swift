@@ -72,6 +72,9 @@ package final class Simulation {
     var crashesAtNextReply = 0
     var readsUntilReset = 0
     var transfersLeft = 0
+    var strandsAtChange = false
+    var strandsCandidate = false
+    var calm: Calm?
     /// A fault waits for its moment (`RunOptions.lurksOneIn`).
     var isLurking = false
     /// The furthest ahead that any wall clock ever was, in microseconds.
@@ -182,10 +185,12 @@ package final class Simulation {
         case .clientDialled(let client, let epoch, let machine):
             clientDialled(clients[client], epoch: epoch, machine: machines[machine])
         case .restart(let machine, let run):
+            if calm?.absent.contains(machine) == true { return }
             if machines[machine].run == run && !machines[machine].isUp && !machines[machine].isGone {
                 try start(machines[machine])
             }
         case .fault: try strikeNext()
+        case .calm: try continueCalm()
         case .ambush: if maySpring { try strikeDrawn() }
         case .heal(let partition): if partition == self.partition { healPartition() }
         case .diskRecovers(let machine): recoverDisk(machines[machine])
@@ -194,7 +199,7 @@ package final class Simulation {
         case .readerRecovers(let link): release(link)
         case .strike(let machine, let run):
             if case .loss = plot { return }
-            if phase == .safety && machines[machine].run == run { try strikeAtMoment(machines[machine]) }
+            if phase == .safety && calm == nil && machines[machine].run == run { try strikeAtMoment(machines[machine]) }
         case .sever(let machine, let run): if machines[machine].run == run { try endReign(machines[machine]) }
         case .phase: try advancePhase()
         }

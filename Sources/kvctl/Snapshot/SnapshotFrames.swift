@@ -63,7 +63,7 @@ enum SnapshotFrames {
                 return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
                     + "\(batch.owner), run \(batch.incarnation)"
             case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .stateFileRequest,
-                .stateFilePiece, .challenge, .proof:
+                .stateFilePiece, .pulse, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"
             }
         }
