@@ -19,7 +19,7 @@ extension Raft {
         /// It is in the leader's log and counts. It is certain once the entry at `index` is committed, if that is of this `term`.
         case appended(index: LogIndex, term: Term)
         case notLeader(hint: NodeID?)
-        /// An earlier change, or this leader's first entry, is not committed yet, or the leadership is on its way: ask again in a moment.
+        /// An earlier change, or this leader's first entry, is not committed yet, a needed member has yet to answer, or the leadership is on its way: ask again in a moment.
         case busy
         /// There is no such member.
         case unknown
@@ -61,6 +61,7 @@ extension Raft {
         let next = configuration.changed(by: change, known: known)
         let silent = next.voters.filter { !isCounted($0) }
         guard next.isQuorum({ !silent.contains($0) }) else { return .standstill(silent) }
+        guard next.isQuorum({ hasAnswered($0) }) else { return .busy }
         return .appended(index: appendOwn(.configuration, next.payload), term: term)
     }
 
@@ -77,6 +78,11 @@ extension Raft {
         return isActive(progress[position]) && !progress[position].isReturning
     }
 
+    /// Whether it has also acknowledged something. A new leader takes all members for alive, even one that has lost its state and will have no vote.
+    private func hasAnswered(_ node: NodeID) -> Bool {
+        isCounted(node) && (node == options.id || position(of: node).map { progress[$0].isProven } ?? false)
+    }
+
     /// Gives learners the vote, one after the other, when each is less than an election timeout behind (thesis, section 4.2.1).
     mutating func promoteLearners() {
         check(role == .leader, "only a leader changes the group")
@@ -91,7 +97,7 @@ extension Raft {
         }
         guard let near, isCounted(near), mayChangeMembers else { return }
         let next = configuration.changed(by: .promote(near))
-        if next.isQuorum({ isCounted($0) }) { _ = appendOwn(.configuration, next.payload) }
+        if next.isQuorum({ hasAnswered($0) }) { _ = appendOwn(.configuration, next.payload) }
     }
 
     // MARK: What the log says

@@ -118,6 +118,18 @@ import Testing
         #expect(member.raft.peerIDs == [NodeID(2)])
     }
 
+    /// Node 3 may turn out to have lost its state: then nodes 1 and 3 could never elect anybody.
+    @Test func noChangeCountsOnAMemberThatHasNotAnsweredThisLeader() {
+        var member = Solo()
+        member.becomeLeader()
+        member.sync()
+        member.accept(1, from: 2)
+        #expect(member.raft.canServe)
+        #expect(change(&member, .remove(NodeID(2))) == .busy)
+        member.accept(1, from: 3)
+        #expect(change(&member, .remove(NodeID(2))) == .appended(index: LogIndex(2), term: Term(1)))
+    }
+
     @Test func whatIsCutOffCountsNoMore() {
         var member = Solo([1], term: 1, configuration: three)
         member.receive(.standing(isReturning: true), from: 3, term: 1)
