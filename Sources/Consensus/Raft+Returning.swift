@@ -76,6 +76,9 @@ extension Raft {
         promise(.appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)), to: leader, through: index)
     }
 
+    /// Whether nothing but `endReserve` gives this member its vote.
+    package var awaitsAllMembers: Bool { voteReservedUntil == .never }
+
     /// Whether this member may vote and campaign now.
     var mayVote: Bool { !isReturning && clock >= voteReservedUntil }
 

@@ -37,12 +37,16 @@ extension Simulation {
         guard let calm else { return check(false, "a calm is looked after while it lasts") }
         let present = machines.filter { !calm.absent.contains($0.index) }
         for machine in present where !machine.isUp { try start(machine) }
-        // A node that has yet to get its vote back is no part of a majority.
-        let isShort = present.contains { $0.node?.raft.isReturning == true || $0.refusal != nil }
+        let isOverdue = time - calm.since > options.stallBound
+        // A node that has yet to get its vote back is no part of a majority; nor is a new one that has never met those that are away (docs/internals/standing.md).
+        let isShort = present.contains { machine in
+            guard let raft = machine.node?.raft else { return machine.refusal != nil }
+            return raft.isReturning || isOverdue && raft.awaitsAllMembers
+        }
         if isShort || leader().map({ leader in present.allSatisfy { $0.node?.raft.leader == leader.id } }) == true {
             self.calm = nil
             for index in calm.absent { scheduleRestart(machines[index], after: faultSpan()) }
-        } else if time - calm.since > options.stallBound {
+        } else if isOverdue {
             throw Violation(
                 .liveness,
                 "nodes \(present.map(\.id)) are a majority, have been well since \(seconds(calm.since)), and agree on no leader")

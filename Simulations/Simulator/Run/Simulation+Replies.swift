@@ -38,7 +38,11 @@ extension Simulation {
         guard let expectation = client.waiting.popFirst() else {
             throw Violation(.reply, "client \(client.index) gets a reply that it did not ask for: \(reply)")
         }
+        // A script that waits seconds for a majority's order has its node refuse even what needs no leader, as Redis does.
+        var isBusy: Bool { options.bankerCount > 0 && reply.isError("BUSY a script is at work") }
         switch expectation {
+        case .echo where isBusy, .pong where isBusy: break
+        case .setup where isBusy: hangUp(client)
         case .operation(let number): try end(number, reply, client)
         case .echo(let token):
             if reply != .bulk(token) {
