@@ -30,6 +30,8 @@ extension Simulation {
             for client in clients { client.putsBefore = work?.puts ?? 0 }
         case .answering:
             if clients.allSatisfy(\.isRetired) { enter(.silent) }
+            // A client that insists on an answer may have come to a removed node that nobody is left to tell.
+            if time > progressedAt + Nanoseconds(options.stallBound.rawValue / 2) { try endStrays() }
             try lookForForgotten()
         case .silent:
             try endStrays()
