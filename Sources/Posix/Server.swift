@@ -129,7 +129,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             // A node that asks for turn after turn in which nothing happens has a bug, but one that must not cost a whole core.
             let isIdling = emptyTurns >= options.emptyTurnsMax
             var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
-            if wake > asked, options.dozeTime.rawValue > 0, handler.clientsCanWait {
+            if wake > asked, handler.clientsCanWait {
                 backend.doze(for: min(wake - asked, options.dozeTime), heeding: peers.values, and: disk.descriptor)
                 until = asked
             }
