@@ -43,6 +43,22 @@ extension Node {
         _ = insert(hello.sender)
     }
 
+    /// The nodes that this one was started with, and whose addition its log has not come to yet.
+    var nodesAheadOfLog: [NodeID] { options.members.map(\.id).filter { $0 != id && isNewer($0) && peerPosition($0) == nil } }
+
+    /// A new node goes through the log from its beginning, and on the way knows only members that may be long gone. If it is removed then, nobody
+    /// dials it any more. So without a leader it says hello to those that it was started with: they answer as newcomers, or tell it of its removal.
+    func inquire() {
+        let nodes = group.raft.leader == nil ? nodesAheadOfLog : []
+        if nodes.isEmpty {
+            inquiryAt = .never
+            return
+        }
+        let isDue = inquiryAt <= now.instant
+        if isDue { effects.dial += nodes }
+        if isDue || inquiryAt == .never { inquiryAt = now.instant + options.forlornAfter }
+    }
+
     func newPeer(_ peer: NodeID) -> PeerState {
         PeerState(
             id: peer, address: address(of: peer), dialAt: now.instant, retryDelay: options.dialRetryMin,
@@ -62,11 +78,11 @@ extension Node {
         }
     }
 
-    /// A node is a member no more: its removal is committed and applied, or its addition was undone.
+    /// A node is a member no more: its removal is committed and applied, or its addition was undone or is still to come in this log.
     private func dismiss(_ peer: PeerState) {
         peers.removeAll { $0.id == peer.id }
         let isCertain = wasRemoved(peer.id)
-        log(.notice, isCertain ? "node \(peer.id) was removed from the cluster" : "the addition of node \(peer.id) was undone")
+        log(.notice, "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
         noteDeparted(peer.id)
         guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return }
         if link.isOpen {

@@ -37,15 +37,20 @@ extension Node {
             peers[index].isDialling = true
             effects.dial.append(peer.id)
         }
+        inquire()
     }
 
     func peerDialled(_ link: PeerLinkID, to peer: NodeID) {
-        guard let index = peerPosition(peer) else { return effects.closePeers.append(link) }
-        peers[index].isDialling = false
-        if peers[index].link != nil { return effects.closePeers.append(link) }
-        let opened = PeerLink(id: link, isDialled: true, address: peers[index].address, peer: peer, openedAt: now.instant)
+        if let index = peerPosition(peer) {
+            peers[index].isDialling = false
+            if peers[index].link != nil { return effects.closePeers.append(link) }
+            peers[index].link = link
+        } else if !nodesAheadOfLog.contains(peer) {
+            return effects.closePeers.append(link)
+        }
+        let address = peerPosition(peer).map { peers[$0].address } ?? address(of: peer)
+        let opened = PeerLink(id: link, isDialled: true, address: address, peer: peer, openedAt: now.instant)
         links[link.rawValue] = opened
-        peers[index].link = link
         sayHello(opened, to: peer)
     }
 
@@ -55,7 +60,8 @@ extension Node {
         retryLater(index)
         if peers[index].lastFailure != reason {
             peers[index].lastFailure = reason
-            log(.info, "can't reach node \(peer) at \(peers[index].address): \(reason); trying again")
+            let place = peers[index].address.isEmpty ? "" : " at \(peers[index].address)"
+            log(.info, "can't reach node \(peer)\(place): \(reason); trying again")
         }
     }
 
@@ -117,7 +123,7 @@ extension Node {
     // MARK: the handshake
 
     private func sayHello(_ link: PeerLink, to peer: NodeID) {
-        let memory = peerPosition(peer).map { peers[$0].memory } ?? PeerMemory(node: peer)
+        let memory = peerPosition(peer).map { peers[$0].memory } ?? log.memory(of: peer)
         PeerHello(
             clusterID: options.clusterID, sender: id, receiver: peer, incarnation: incarnation, release: options.release,
             memory: memory,

@@ -155,6 +155,8 @@ package final class Node {
     package internal(set) var endsForNewRun = false
     /// When it says next that it is there (`Node+Presence`).
     var presenceAt = Instant.never
+    /// When it dials the nodes that only its start names (`Node.inquire`).
+    var inquiryAt = Instant.never
     /// Since when nothing was appended to the log; nil when it is sealed.
     var restsSince: Instant?
     /// Set once the process was asked to end.
@@ -315,6 +317,7 @@ package final class Node {
         if let shutdown {
             deadline = min(deadline, shutdown.deadline)
         } else {
+            deadline = min(deadline, inquiryAt)
             for index in peers.indices where peers[index].link == nil && !peers[index].isDialling {
                 deadline = min(deadline, dialDue(peers[index]))
             }

@@ -83,6 +83,29 @@ import Testing
         #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
     }
 
+    /// Its log ends where only nodes were members that are gone since; of the one that is left it knows by its start alone.
+    @Test func whoWasRemovedFarBehindAsksTheNodesOfItsStart() throws {
+        let cluster = try MiniCluster(1) { $0.raft.appendBytesMax = 1 }
+        _ = try add(cluster)
+        for _ in 0..<50 { _ = cluster.ask("INCR n", cluster.machines[0]) }
+        let third = try add(cluster)
+        #expect(cluster.ask("KV.MEMBER ADD 10.0.0.4:7000", cluster.machines[0]) == ":4\r\n")
+        let fourth = try cluster.join()
+        for _ in 0..<1_000 where fourth.node?.raft.peerIDs.count == 3 {
+            cluster.now.instant = cluster.now.instant + .milliseconds(1)
+            cluster.settle(rounds: 1)
+        }
+        cluster.silent = [3]
+        try #require(fourth.node?.raft.peerIDs == [NodeID(1), NodeID(2)])
+        #expect(cluster.ask("KV.TRANSFER-LEADER 3", cluster.machines[0], milliseconds: 500) == "+OK\r\n")
+        for id in [4, 2, 1] { #expect(cluster.ask("KV.MEMBER REMOVE \(id)", third, milliseconds: 500) == "+OK\r\n") }
+        for index in [0, 1] { cluster.crash(index) }
+        cluster.silent = []
+        cluster.run(milliseconds: 9_000)
+        #expect(fourth.exit == 0)
+        #expect(cluster.ask("INCR n", third) == ":51\r\n")
+    }
+
     /// It was started without the others before it was added, and has data.
     @Test func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
         let cluster = try MiniCluster(3)

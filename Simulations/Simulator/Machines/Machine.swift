@@ -77,6 +77,8 @@ final class Machine {
 
     /// Whom a node that joined is started with, itself included; empty for those of the beginning.
     var firstMembers: [NodeID] = []
+    /// The nodes whose address its driver has in this run: no others can be dialled.
+    var addressed: [NodeID] = []
     /// Its node was removed from the cluster, knows it and has ended.
     var isGone = false
     /// Whether it has the next release.

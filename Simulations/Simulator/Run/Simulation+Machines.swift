@@ -104,10 +104,12 @@ extension Simulation {
         machine.busyUntil = time
         machine.pausedUntil = time
         machine.seen = Machine.Seen()
+        let nodeOptions = nodeOptions(machine)
+        machine.addressed = nodeOptions.members.map(\.id)
         let now = machine.clock.now(at: time)
         do throws(StorageError) {
             let node = try Node(
-                options: nodeOptions(machine), identity: machine.identity, recovering: machine.disk, now: now,
+                options: nodeOptions, identity: machine.identity, recovering: machine.disk, now: now,
                 entropy: machine.random.next(), into: &machine.effects)
             if options.takesSnapshots {
                 node.channelEvents = []
@@ -376,6 +378,7 @@ extension Simulation {
             try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
         }
         for id in effects.closePeers { close(machine.peerLinks[Int(id.rawValue) - 1], by: machine) }
+        for (peer, _) in effects.addresses where !machine.addressed.contains(peer) { machine.addressed.append(peer) }
         for peer in effects.dial { dial(from: machine, to: peer) }
         for (id, enabled) in effects.reading { setReading(machine.connections[Int(id.rawValue) - 1], enabled: enabled) }
         let exit = effects.exit

@@ -151,6 +151,7 @@ extension Simulation {
 
     /// A node dials a peer.
     func dial(from machine: Machine, to peer: NodeID) {
+        guard machine.addressed.contains(peer) else { return post(.peerDialFailed(to: peer, reason: "no address"), to: machine) }
         guard let target = machines.firstIndex(where: { $0.id == peer }), target != machine.index else { return }
         let isBlocked = blocked[machine.index][target] || blocked[target][machine.index]
         let span = networkRandom.duration(in: options.delay).rawValue * 2 * networkSlowness
