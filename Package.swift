@@ -24,8 +24,12 @@ let linking: LinkerSetting =
     Context.environment["CORACLE_STATIC"] == "1"
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
 
-func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings)
+/// For code that runs once for a command line: a quarter of the time to compile (docs/decisions/0058-modules-side-by-side.md).
+let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+
+func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = [], _ own: [SwiftSetting] = []) -> Target
+{
+    .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings + own)
 }
 
 func program(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = []) -> Target {
@@ -63,28 +67,37 @@ let package = Package(
         library("RESP", ["Base"]),
         library("Consensus", ["Base"]),
         library("Lua", ["Base"]),
-        library("Database", ["Base", "RESP", "Lua"]),
-        library("DistributedSnapshot", ["Base"]),
+        library("Database", ["Base", "RESP"]),
+        library("Scripting", ["Base", "RESP", "Lua", "Database"]),
+        library("Commands", ["Base", "RESP", "Database", "Scripting"]),
+        // It imports no Consensus, but so it takes no core before Database, which all others wait for.
+        library("DistributedSnapshot", ["Base", "Consensus"]),
         library("HTTP", ["Base"]),
         library("Storage", ["Base", "Consensus"]),
-        library("Node", ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage"]),
+        library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
 
         // Command lines, in the shape of swift-argument-parser.
-        library("ArgumentParsing"),
+        library("ArgumentParsing", [], unoptimized),
 
         // The only I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
         library(
-            "Posix", ["Base", "CLinux", "HTTP", "Node", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
-        program("kvd", ["ArgumentParsing", "Base", "Node", "Posix", "Storage"]),
-        // kvctl starts kvd from the directory that it lies in: the dependency makes `swift run kvctl` build both.
-        program(
-            "kvctl",
+            "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
+        library("Server", ["Base", "CLinux", "HTTP", "Storage", "Node", "Posix"]),
+        program("kvd", ["ArgumentParsing", "Base", "Storage", "Commands", "Node", "Posix", "Server"]),
+
+        library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
+        // It imports no Commands, but so it takes no core before Node.
+        library("Transfer", ["Base", "RESP", "Database", "Commands", "Client"]),
+        library(
+            "Administration",
             [
-                "ArgumentParsing", "Base", "RESP", "Database", "Consensus", "DistributedSnapshot", "Storage", "Node", "CLinux",
-                "Posix", "kvd",
-            ]),
+                "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database",
+                "Commands", "Node", "Posix", "Client", "Transfer",
+            ], unoptimized),
+        // kvctl starts kvd from the directory that it lies in: the dependency makes `swift run kvctl` build both.
+        program("kvctl", ["Administration", "kvd"]),
 
         // Worker processes and ports of the programs that test.
         library("Harness", path: "Simulations/Harness"),
@@ -92,32 +105,31 @@ let package = Package(
         // The same node under a simulated machine.
         library(
             "Simulator", path: "Simulations/Simulator",
-            ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"]),
+            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node"]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
             [
-                "ArgumentParsing", "Base", "Database", "DistributedSnapshot", "Harness", "PlantedFaults", "Storage", "Node",
-                "Simulator",
+                "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
+                "PlantedFaults", "Simulator",
             ]),
 
         program(
             "kvfuzz", path: "Simulations/kvfuzz",
             [
-                "ArgumentParsing", "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Harness", "Lua",
-                "Storage",
-                "Node", "Simulator",
+                "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Database",
+                "Commands", "Node", "Harness", "Simulator",
             ]),
 
         // The same commands to Coracle and to a real Redis; kvdiff starts the kvd that lies beside it.
-        library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database"]),
+        library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
-            ["ArgumentParsing", "Base", "RESP", "Database", "Differential", "Harness", "kvd"]),
+            ["ArgumentParsing", "Base", "RESP", "Database", "Harness", "Differential", "kvd"]),
         // What applying commands costs by itself; driven by Tests/performance/commands.
-        program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database"]),
+        program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database", "Commands"]),
         // A fixed exchange of three nodes and their clients; driven by Tests/performance/instructions.
-        program("kvexchange", path: "Tests/performance/exchange", ["Base", "Consensus", "Storage", "Node"]),
+        program("kvexchange", path: "Tests/performance/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
         // A Lua program by itself; driven by Tests/performance/lua.
         program("kvlua", path: "Tests/performance/interpreter", ["Base", "Lua"]),
 
@@ -130,24 +142,25 @@ let package = Package(
         tests("ConsensusTests", ["Base", "Consensus", "Scenarios"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot", "Scenarios"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
-        tests("DatabaseTests", ["Base", "RESP", "Database", "Differential"]),
+        tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
-        tests("NodeTests", ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage", "Node"]),
-        tests("PosixTests", ["Base", "HTTP", "Node", "Storage", "Posix", "kvd"]),
+        tests(
+            "NodeTests", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node"]),
+        tests("PosixTests", ["Base", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         // The program is run, too.
         tests(
             "SimulatorTests",
             [
-                "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Scenarios", "Storage", "Node", "Simulator",
+                "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Scenarios", "Simulator",
                 "kvsim",
             ]),
-        tests("DifferentialTests", ["Base", "RESP", "Database", "Differential", "kvdiff"]),
+        tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
-        tests("KvctlTests", ["Base", "RESP", "ArgumentParsing", "kvctl"]),
+        tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Client", "Transfer", "Administration"]),
         // With real processes and real peers; needs the programs built beside it.
         tests(
             "ClusterTests",
-            ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Harness", "Storage", "Node", "kvd", "kvctl"]),
+            ["Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness", "kvd", "kvctl"]),
         // The rules of the house: imports, bans, sizes.
         tests("LintTests", []),
     ]

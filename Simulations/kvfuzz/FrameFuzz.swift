@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Database
 import DistributedSnapshot
@@ -93,7 +94,7 @@ struct FrameFuzz: FuzzTarget {
         case 0:
             PeerHello(
                 version: UInt32(1 + random.index(below: 4)), clusterID: ClusterID(high: random.next(), low: 1), sender: NodeID(1),
-                receiver: NodeID(2), incarnation: Incarnation(random.next())
+                receiver: NodeID(2), incarnation: Incarnation(random.next()), release: Release(commands: .standard)
             ).encodeFrame(into: stream)
         case 1:
             let payload = ByteBuffer()

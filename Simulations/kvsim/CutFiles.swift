@@ -1,4 +1,5 @@
 import Base
+import Commands
 import DistributedSnapshot
 import Glibc
 import Node
@@ -22,7 +23,7 @@ struct CutFiles {
         var parts: [SnapshotPartFile] = []
         for name in try CutFiles.names(path) where name.hasSuffix(".part") {
             let part = try CutFiles.reading("\(path)/\(name)") { bytes, file throws(StorageError) in
-                var loader = SnapshotPartFile.Loader(file: file, clusterID: clusterID, nodeID: nil)
+                var loader = SnapshotPartFile.Loader(file: file, clusterID: clusterID, nodeID: nil, commands: .standard)
                 try loader.append(bytes)
                 return try loader.finish()
             }

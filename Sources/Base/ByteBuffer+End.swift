@@ -35,6 +35,15 @@ extension ByteBuffer {
             state.pointee.tail += count
         }
 
+        /// `reserve` and `commit` in one: the caller fills all `count` bytes.
+        @inlinable @inline(__always)
+        package func extend(by count: Int) -> UnsafeMutableRawPointer {
+            check(count >= 0, "a buffer is extended by no less than nothing")
+            if state.pointee.capacity - state.pointee.tail < count { state.pointee.grow(count) }
+            defer { state.pointee.tail += count }
+            return state.pointee.storage + state.pointee.tail
+        }
+
         /// As `ByteBuffer.truncate`.
         @inlinable
         package func truncate(to count: Int) {

@@ -208,6 +208,11 @@ package final class ByteBuffer {
     /// Appends an unsigned integer in 7-bit groups, low group first, at most 10 bytes (LEB128).
     @inlinable
     package func append(variable value: UInt64) {
+        if value < 0x80 { append(byte: UInt8(truncatingIfNeeded: value)) } else { append(longVariable: value) }
+    }
+
+    @usableFromInline
+    func append(longVariable value: UInt64) {
         var rest = value
         while rest >= 0x80 {
             append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)

@@ -1,7 +1,7 @@
 // Database: the deterministic state machine of a group.
 //
-// Owns the command table, the batch format that log entries carry, the sixteen keyspaces with their values and
-// deadlines, the sessions of the nodes' runs, and the bodies of all commands that read or change data.
+// Owns the shape of the command table, the batch format that log entries carry, the sixteen keyspaces with their values and
+// deadlines, and the sessions of the nodes' runs.
 //
 // It never does I/O, never reads a clock, never draws a random number that an entry's seed did not give, and never
 // writes to anything but the reply buffer that it was handed. Two nodes that apply the same entries have the same
@@ -10,8 +10,7 @@
 // Where to start reading:
 // - `StateMachine`: begin an entry, step through its items, execute, end. Sessions and expiry are decided there.
 // - `CommandTable` and `Command`: what commands exist, their arity, flags and keys, and the function that runs them.
-//   The data of a family is in `Table/`, the bodies of its commands are in `Commands/` (of LPOS: `ListCommands+Table`,
-//   `ListCommands+Search`).
+//   Definitions and bodies are in the module `Commands`; scripts are run by a `ScriptRunner`.
 // - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers.
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in.
 // - `CommandBatch`: the bytes of a log entry.

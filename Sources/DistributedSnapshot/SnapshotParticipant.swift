@@ -82,7 +82,7 @@ package struct SnapshotParticipant: Sendable {
             members.append(NodeRun(participant, Incarnation(0)))
         }
         if members.count > SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
-        members.sort { $0.node < $1.node }
+        members = members.ordered { $0.node < $1.node }
         guard let id = SnapshotID.make(above: newest, wall: now.wall, node: node, incarnation: options.incarnation)
         else { throw .idsExhausted }
         let marker = SnapshotMarker(

@@ -108,7 +108,7 @@ extension Group {
     /// Goes on with what waited for the end of a script, as far as there isn't another one.
     func goOnBehindScript() {
         if machine.isSuspended && !refusesBehindScript { return }
-        let waiting = awaitingScript.sorted()
+        let waiting = awaitingScript.ordered()
         awaitingScript.removeAll()
         for id in waiting { if let connection = node.clients[id.rawValue] { node.servePostponed(connection) } }
         if reload != nil { beginSelfCheck() }

@@ -23,12 +23,9 @@ struct GroupRecovery: RecoveryVisitor {
 
     /// Starts with the state of a state file, or with an empty database.
     ///
-    /// - Parameters:
-    ///   - seed: of the database's hash. The same on every node (it is part of the replicated state) and drawn with
-    ///     the cluster, so that nobody outside can choose keys that collide.
-    ///   - scriptStretch: as `NodeOptions` has it.
-    init(machine: StateMachine?, seed: UInt64, scriptStretch: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
-        self.machine = machine ?? StateMachine(seed: seed, version: .first)
+    /// - Parameter scriptStretch: as `NodeOptions` has it.
+    init(machine: StateMachine, scriptStretch: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
+        self.machine = machine
         self.machine.awaitOrders(afterEach: scriptStretch)
         stateIndex = self.machine.appliedIndex
         stateTerm = self.machine.appliedTerm

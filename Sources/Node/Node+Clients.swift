@@ -363,7 +363,7 @@ extension Node {
     func letWaitingWritersGo() {
         if group.hasLetGo || !isRefusingCommands { return }
         group.hasLetGo = true
-        let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing }.sorted {
+        let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing }.ordered {
             $0.id < $1.id
         }
         if waiting.isEmpty { return }
@@ -437,7 +437,7 @@ extension Node {
 
     /// The node may speak now: whoever connected before goes on.
     func resumeAllClients() {
-        for connection in clients.values.sorted(by: { $0.id < $1.id }) where !connection.input.isEmpty {
+        for connection in clients.values.ordered(by: { $0.id < $1.id }) where !connection.input.isEmpty {
             connection.isStalled = true
             resumable.append(connection.id)
         }
@@ -463,7 +463,7 @@ extension Node {
         guard configuration.timeoutSeconds > 0, now.instant - idleCheckedAt >= .milliseconds(1000) else { return }
         idleCheckedAt = now.instant
         let limit = Nanoseconds.milliseconds(UInt64(configuration.timeoutSeconds) * 1000)
-        for connection in clients.values.sorted(by: { $0.id < $1.id })
+        for connection in clients.values.ordered(by: { $0.id < $1.id })
         where !connection.isClosing && connection.isIdle && !connection.isMonitor && !isListening(connection)
             && now.instant - connection.lastCommandAt > limit
         {

@@ -161,7 +161,7 @@ extension Node {
         var short = peers.filter { openLink(to: $0.id) != nil && $0.room.standing != .enough }.map { ($0.id, $0.room) }
         if room.standing != .enough { short.append((id, room)) }
         if short.isEmpty { return "the disks have room" }
-        return short.sorted { $0.0 < $1.0 }.map { node, room in
+        return short.ordered { $0.0 < $1.0 }.map { node, room in
             "node \(node) has \(room.free >> 20) MiB of disk left and keeps back \((keptBack(on: room) >> 20) + 1)"
         }.joined(separator: ", ")
     }

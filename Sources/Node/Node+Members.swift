@@ -82,7 +82,9 @@ extension Node {
     private func dismiss(_ peer: PeerState) {
         peers.removeAll { $0.id == peer.id }
         let isCertain = wasRemoved(peer.id)
-        log(.notice, "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
+        log(
+            .notice,
+            "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
         noteDeparted(peer.id)
         guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return }
         if link.isOpen {

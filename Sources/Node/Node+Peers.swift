@@ -113,7 +113,7 @@ extension Node {
     func closeSilentLinks() {
         if links.values.allSatisfy(\.isOpen) { return }
         for link in links.values.filter({ !$0.isOpen && !$0.isClosing && $0.openedAt + Node.helloTimeout <= now.instant })
-            .sorted(by: { $0.id < $1.id })
+            .ordered(by: { $0.id < $1.id })
         {
             log(.warning, "closed a peer connection with \(link.address): no hello within 5 seconds")
             closeLink(link)
@@ -278,7 +278,7 @@ extension Node {
 
     /// Takes what came on links before this node could speak.
     func resumeLinks() {
-        for link in links.values.sorted(by: { $0.id < $1.id }) where !link.input.isEmpty { peerBytes(link.id, .empty) }
+        for link in links.values.ordered(by: { $0.id < $1.id }) where !link.input.isEmpty { peerBytes(link.id, .empty) }
     }
 
     /// Takes whole frames from the front of `input`; returns the bytes taken.

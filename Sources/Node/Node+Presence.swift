@@ -31,7 +31,7 @@ extension Node {
         countAnswered()
         recentTimes.turn(now.instant)
         let vitals = group.machine.clusterVersion >= .third ? self.vitals : nil
-        for link in links.values.filter(\.isOpen).sorted(by: { $0.id < $1.id }) {
+        for link in links.values.filter(\.isOpen).ordered(by: { $0.id < $1.id }) {
             if stoodStill { link.heardAt = now.instant }
             if let peer = link.peer, now.instant - link.heardAt > group.silenceMax(of: peer) {
                 log(

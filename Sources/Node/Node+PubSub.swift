@@ -161,7 +161,7 @@ extension Node {
     ///
     /// - Parameter changes: what the node had applied.
     func sendMissed(after changes: UInt64) {
-        let listeners = clients.values.sorted { $0.id < $1.id }.filter { !$0.isClosing && isListening($0) }
+        let listeners = clients.values.ordered { $0.id < $1.id }.filter { !$0.isClosing && isListening($0) }
         if listeners.isEmpty { return }
         if group.machine.keepsMessages {
             for connection in listeners {

@@ -21,7 +21,7 @@ extension Node {
         if let own = ClientAddress(text: connection.localAddress) {
             nodes.append(OtherNode(id: id, address: own, offset: group.raft.commitIndex))
         }
-        nodes.sort { $0.id < $1.id }
+        nodes = nodes.ordered { $0.id < $1.id }
         if let place = nodes.firstIndex(where: { $0.id == group.leader }) ?? nodes.firstIndex(where: { $0.id == id }) {
             nodes.insert(nodes.remove(at: place), at: 0)
         }
@@ -50,7 +50,7 @@ extension Node {
         let before = toldLeader
         toldLeader = leader
         guard let before, group.machine.topicCounts != ListeningCounts() else { return }
-        for connection in clients.values.sorted(by: { $0.id < $1.id }) where connection.mayListen && !connection.isClosing {
+        for connection in clients.values.ordered(by: { $0.id < $1.id }) where connection.mayListen && !connection.isClosing {
             guard let new = clientAddress(of: leader, for: connection) else { continue }
             let old = clientAddress(of: before, for: connection).map { "\($0.host) \($0.port)" } ?? "unknown 0"
             for name in group.machine.sentinelNames {

@@ -44,7 +44,7 @@ extension Node {
                 return
             }
         }
-        for connection in clients.values.sorted(by: { $0.id < $1.id }) where !connection.isClosing {
+        for connection in clients.values.ordered(by: { $0.id < $1.id }) where !connection.isClosing {
             connection.isClosing = true
             effects.closeClients.append((connection.id, afterOutput: true))
         }

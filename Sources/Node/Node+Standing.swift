@@ -112,7 +112,7 @@ extension Node {
         comeBackWithLess(
             isNew ? loss : "node \(hello.sender) remembers more of this node than it does itself: \(loss)",
             isNew ? .notice : .error, vote: vote)
-        for link in links.values.sorted(by: { $0.id < $1.id }) { closeLink(link) }
+        for link in links.values.ordered(by: { $0.id < $1.id }) { closeLink(link) }
         return false
     }
 

@@ -86,11 +86,11 @@ package final class Node {
     /// Takes the replies that nobody waits for.
     let discardingWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
     var configuration = ServerConfiguration()
-    var table = CommandTable.standard
+    var table: CommandTable
     /// By `Command.index`.
-    let localCommands = LocalCommand.map(CommandTable.standard)
-    let dataReplies = DataReply.map(CommandTable.standard)
-    let mayHoldSecrets = Node.secretHolders(CommandTable.standard)
+    let localCommands: [LocalCommand?]
+    let dataReplies: [DataReply]
+    let mayHoldSecrets: [Bool]
 
     // Peers.
     var peers: [PeerState] = []
@@ -181,7 +181,7 @@ package final class Node {
     /// When idle clients were last looked for.
     var idleCheckedAt = Instant(nanoseconds: 0)
 
-    var statistics = NodeStatistics(CommandTable.standard)
+    var statistics: NodeStatistics
     /// Counters that the driver keeps for `INFO`.
     package let driverStatistics = DriverStatistics()
 
@@ -202,10 +202,13 @@ package final class Node {
         check(options.members.contains { $0.id == options.id }, "a node is a member of its cluster")
         var random = RandomGenerator(seed: entropy)
         options.stateFiles.checkInvariants()
-        var states = StateRecovery(source, identity: identity, group: .first, progress: progress)
+        var states = StateRecovery(source, identity: identity, group: .first, commands: options.commands, progress: progress)
         try states.run()
+        // Of the database's hash: the same on every node, and drawn with the cluster, so that nobody outside can choose keys that collide.
+        let seed = options.clusterID.high ^ options.clusterID.low
         var recovery = GroupRecovery(
-            machine: states.machine, seed: options.clusterID.high ^ options.clusterID.low, scriptStretch: options.scriptStretch,
+            machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
+            scriptStretch: options.scriptStretch,
             cacheBytesMax: options.raft.cacheBytesMax, progress: progress)
         let recovered = try WriteAheadLog.recover(
             from: source, identity: identity, options: options.log, visitor: &recovery)
@@ -214,6 +217,11 @@ package final class Node {
         state.isReturning = recovered.log.isReturning
         recollection = Recollection(hardState: state.hardState, lastIndex: state.lastIndex)
         self.options = options
+        table = options.commands
+        localCommands = LocalCommand.map(table)
+        dataReplies = DataReply.map(table)
+        mayHoldSecrets = Node.secretHolders(table)
+        statistics = NodeStatistics(table)
         clock = ClusterClock(tolerance: options.clockTolerance)
         pace = BackgroundPace(options.stateFiles)
         id = options.id

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import DistributedSnapshot
 import Storage
 
@@ -16,7 +17,9 @@ package struct NodeOptions: Sendable {
     package var stateFiles = StateFileOptions()
     package var server = ServerInformation()
     /// What this build is; only tests say something else.
-    package var release = Release.current
+    package var release: Release
+    /// The commands of all versions.
+    package let commands: CommandTable
     /// How long to wait before dialling a peer again; doubles up to the maximum while it fails.
     package var dialRetryMin = Nanoseconds.milliseconds(20)
     package var dialRetryMax = Nanoseconds.milliseconds(500)
@@ -58,10 +61,12 @@ package struct NodeOptions: Sendable {
         }
     }
 
-    package init(id: NodeID, clusterID: ClusterID, members: [Member]) {
+    package init(id: NodeID, clusterID: ClusterID, members: [Member], commands: CommandTable) {
+        self.commands = commands
+        release = Release(commands: commands)
         self.id = id
         self.clusterID = clusterID
-        self.members = members.sorted { $0.id < $1.id }
+        self.members = members.ordered { $0.id < $1.id }
         raft = RaftOptions(id: id)
         log = LogOptions()
         snapshots = SnapshotOptions(node: id, incarnation: Incarnation(1))

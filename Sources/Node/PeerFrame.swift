@@ -164,7 +164,7 @@ package struct PeerHello: Equatable, Sendable {
 
     package init(
         version: UInt32 = PeerHello.protocolVersion, clusterID: ClusterID, sender: NodeID, receiver: NodeID,
-        incarnation: Incarnation, release: Release = .current, memory: PeerMemory? = nil, lastIndex: LogIndex = .zero
+        incarnation: Incarnation, release: Release, memory: PeerMemory? = nil, lastIndex: LogIndex = .zero
     ) {
         self.version = version
         self.clusterID = clusterID
@@ -211,7 +211,7 @@ package struct PeerHello: Equatable, Sendable {
         else { return nil }
         self.init(
             version: version, clusterID: ClusterID(high: high, low: low), sender: NodeID(sender),
-            receiver: NodeID(receiver), incarnation: Incarnation(incarnation))
+            receiver: NodeID(receiver), incarnation: Incarnation(incarnation), release: Release(name: "", semantics: []))
         if version < PeerHello.protocolVersionMin { return }
         guard let run = reader.integer(UInt64.self),
             let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self),
@@ -219,7 +219,6 @@ package struct PeerHello: Equatable, Sendable {
             let last = reader.integer(UInt64.self), max(run, max(term, max(index, max(vote, last)))) <= 1 << 62,
             let versions = reader.integer(UInt8.self), versions > 0
         else { return nil }
-        release.semantics.removeAll()
         for _ in 0..<versions {
             guard let hash = reader.integer(UInt64.self) else { return nil }
             release.semantics.append(hash)

@@ -33,19 +33,16 @@ final class SelfCheck {
     /// Bytes read at a time.
     static let bytesAtOnce = 1 << 20
 
-    init(
-        connection: ConnectionID, of machine: StateMachine, from file: StateFile?, clusterID: ClusterID, nodeID: NodeID,
-        scriptStretch: Int
-    ) {
+    init(connection: ConnectionID, of machine: StateMachine, from file: StateFile?, options: NodeOptions) {
         self.connection = connection
         self.file = file
         target = machine.appliedIndex
         expected = machine.digest()
-        self.machine = file == nil ? StateMachine(seed: machine.seed, version: .first) : nil
-        self.scriptStretch = scriptStretch
+        self.machine = file == nil ? StateMachine(seed: machine.seed, table: options.commands, version: .first) : nil
+        scriptStretch = options.scriptStretch
         self.machine?.awaitOrders(afterEach: scriptStretch)
         if let file {
-            readBack = FileReadBack(file.name, byteCount: file.byteCount, keeps: true, clusterID: clusterID, nodeID: nodeID)
+            readBack = FileReadBack(file.name, byteCount: file.byteCount, keeps: true, options: options)
         }
     }
 
@@ -107,9 +104,7 @@ extension Group {
             return false
         }
         reload = nil
-        selfCheck = SelfCheck(
-            connection: connection, of: machine, from: files.newest, clusterID: node.options.clusterID, nodeID: node.id,
-            scriptStretch: node.options.scriptStretch)
+        selfCheck = SelfCheck(connection: connection, of: machine, from: files.newest, options: node.options)
         node.isTurnWanted = true
         return true
     }

@@ -59,7 +59,7 @@ struct ServerConfiguration {
     private(set) var tracksLatency = true
 
     init() {
-        parameters = ParameterTable.all.sorted { $0.name < $1.name }
+        parameters = ParameterTable.all.ordered { $0.name < $1.name }
         listenerLimits = OutputLimits(of: "pubsub", in: ParameterTable.outputLimits)
     }
 

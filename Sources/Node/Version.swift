@@ -12,12 +12,13 @@ package struct Release: Equatable, Sendable {
         self.semantics = semantics
     }
 
-    /// This build.
-    package static let current = Release(
-        name: Version.coracle,
-        semantics: (ClusterVersion.first.rawValue...ClusterVersion.newest.rawValue).map {
-            CommandTable.standard.semantics(at: ClusterVersion(rawValue: $0))
-        })
+    /// This build, which has these commands.
+    package init(commands: CommandTable) {
+        name = Version.coracle
+        semantics = (ClusterVersion.first.rawValue...ClusterVersion.newest.rawValue).map {
+            commands.semantics(at: ClusterVersion(rawValue: $0))
+        }
+    }
 
     /// The newest version of a cluster that it knows.
     var newest: ClusterVersion { ClusterVersion(rawValue: UInt8(semantics.count)) }

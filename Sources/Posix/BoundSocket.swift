@@ -3,9 +3,9 @@ import CLinux
 import Glibc
 
 /// TCP sockets as the server makes them.
-enum StreamSocket {
+package enum StreamSocket {
     /// A non-blocking socket with the options of `prepare`; negative, with errno, when there is none.
-    static func make(family: Int32) -> Int32 {
+    package static func make(family: Int32) -> Int32 {
         let descriptor = socket(family, coracle_sock_stream() | coracle_socket_flags(), 0)
         if descriptor >= 0 { prepare(descriptor) }
         return descriptor
@@ -108,7 +108,7 @@ package final class BoundSocket {
     /// Listens and hands the descriptor over.
     ///
     /// - Throws: `listen`.
-    func listen(backlog: Int32) throws(PosixError) -> Int32 {
+    package func listen(backlog: Int32) throws(PosixError) -> Int32 {
         check(descriptor >= 0, "a bound socket is listened on once")
         if Glibc.listen(descriptor, backlog) != 0 { throw .listen(address: address.text, code: coracle_errno()) }
         defer { descriptor = -1 }

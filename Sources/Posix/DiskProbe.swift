@@ -36,7 +36,7 @@ package enum DiskProbe {
                 if SystemClock.instant() - start > Nanoseconds.milliseconds(500) { break }
             }
             try steps.remove(name)
-            times.sort()
+            times = times.ordered()
             return Result(typical: times[times.count / 4], isDirect: writer.isDirect)
         } catch {
             throw .directory(path: error.file, operation: error.operation, code: error.code)

@@ -1,7 +1,6 @@
 import Base
 import CLinux
 import Glibc
-import Node
 import Storage
 
 /// Who writes the log.
@@ -76,11 +75,11 @@ package final class DiskQueue {
     package var descriptor: Int32 { reports.descriptor }
 
     /// Whether somebody has removed the data directory: files that are open go on taking writes, which nobody could read again.
-    var isDirectoryRemoved: Bool { directory.isRemoved }
+    package var isDirectoryRemoved: Bool { directory.isRemoved }
     /// What the disk has left, and which file system it is.
-    var room: (free: UInt64, fileSystem: UInt64)? { directory.room }
+    package var room: (free: UInt64, fileSystem: UInt64)? { directory.room }
     /// What to say then.
-    var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
+    package var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
 
     /// Starts the threads.
     ///

@@ -3,7 +3,7 @@ import Glibc
 import Synchronization
 
 /// Repeats something on a thread of its own while the loop's thread is held up (docs/decisions/0057-pulses.md).
-final class Pacemaker {
+package final class Pacemaker {
     /// Made by the loop's thread, which touches nothing that `beat` does from `begin` until `end` has returned; run under the lock alone.
     private struct Order: @unchecked Sendable {
         var since: Instant
@@ -22,7 +22,7 @@ final class Pacemaker {
     ///   - interval: between two beats, and before the first one at least.
     ///   - timeMax: after which there are no more.
     /// - Throws: `system`.
-    init(interval: Nanoseconds, timeMax: Nanoseconds) throws(PosixError) {
+    package init(interval: Nanoseconds, timeMax: Nanoseconds) throws(PosixError) {
         thread = try WorkerThread(name: "kvd pulses", capacity: 1) { [shared] in
             var isAwake = true
             while isAwake {
@@ -41,7 +41,7 @@ final class Pacemaker {
 
     deinit { thread.stop() }
 
-    func begin(since: Instant, beat: @escaping () -> Void) {
+    package func begin(since: Instant, beat: @escaping () -> Void) {
         let order = Order(since: since, beat: beat)
         let wasAwake = shared.state.withLock { state in
             check(state.order == nil, "pulses begin once in a turn")
@@ -54,5 +54,5 @@ final class Pacemaker {
     }
 
     /// Whether there was a beat since `begin`. None is under way afterwards.
-    func end() -> Bool { shared.state.withLock { $0.order.take()?.hasBeaten ?? false } }
+    package func end() -> Bool { shared.state.withLock { $0.order.take()?.hasBeaten ?? false } }
 }

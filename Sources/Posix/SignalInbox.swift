@@ -9,6 +9,8 @@ package final class SignalInbox {
         package var stops = 0
         /// SIGHUP: a terminal was closed, or a log file was moved away.
         package var hangUps = 0
+
+        package init(stops: Int = 0, hangUps: Int = 0) { (self.stops, self.hangUps) = (stops, hangUps) }
     }
 
     /// Readable when a signal came.

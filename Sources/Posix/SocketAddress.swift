@@ -137,7 +137,7 @@ package struct SocketAddress: Sendable {
     }
 
     /// The address that a system call such as `accept4` or `getsockname` fills in; nil when it fails.
-    static func filled(by call: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32) -> (
+    package static func filled(by call: (UnsafeMutablePointer<sockaddr>, UnsafeMutablePointer<socklen_t>) -> Int32) -> (
         Int32, SocketAddress
     ) {
         var storage = sockaddr_storage()
@@ -150,5 +150,5 @@ package struct SocketAddress: Sendable {
     }
 
     /// The address that `descriptor` is bound to.
-    static func local(of descriptor: Int32) -> SocketAddress { filled { getsockname(descriptor, $0, $1) }.1 }
+    package static func local(of descriptor: Int32) -> SocketAddress { filled { getsockname(descriptor, $0, $1) }.1 }
 }

@@ -69,6 +69,22 @@ package struct ReplyWriter {
     /// A bulk string: any bytes.
     package func bulk(_ bytes: ByteView) {
         if discards { return }
+        guard (0..<100).contains(bytes.count) else { return longBulk(bytes) }
+        let headerBytes = bytes.count < 10 ? 4 : 5
+        let room = buffer.extend(by: headerBytes + bytes.count + 2)
+        let (tens, ones) = UInt8(truncatingIfNeeded: bytes.count).quotientAndRemainder(dividingBy: 10)
+        room.storeBytes(of: UInt8(ascii: "$"), as: UInt8.self)
+        // Of a single digit, the ones take this place.
+        room.storeBytes(of: 0x30 | tens, toByteOffset: 1, as: UInt8.self)
+        let content = room + headerBytes
+        (content - 3).storeBytes(of: 0x30 | ones, as: UInt8.self)
+        (content - 2).storeBytes(of: lineEnd.littleEndian, as: UInt16.self)
+        (content + bytes.count).storeBytes(of: lineEnd.littleEndian, as: UInt16.self)
+        content.copyMemory(from: bytes.start, byteCount: bytes.count)
+    }
+
+    @inline(never)
+    private func longBulk(_ bytes: ByteView) {
         let room = buffer.reserve(bytes.count + 26)
         let start = header(room, 0, UInt8(ascii: "$"), UInt64(bytes.count))
         copy(bytes, to: room, at: start)
@@ -213,6 +229,10 @@ package struct ReplyWriter {
     private func aggregate(_ marker: UInt8, _ count: Int) {
         check(count >= 0, "an aggregate has no negative length")
         if discards { return }
+        if count < 10 {
+            let word = UInt32(marker) | UInt32(0x30 + count) << 8 | UInt32(lineEnd) << 16
+            return buffer.extend(by: 4).storeBytes(of: word.littleEndian, as: UInt32.self)
+        }
         let room = buffer.reserve(24)
         buffer.commit(header(room, 0, marker, UInt64(count)))
     }

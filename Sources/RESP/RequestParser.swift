@@ -173,6 +173,10 @@ package struct RequestParser {
         let first = Int(input[cursor]) - 0x30
         if first < 0 || first > 9 { return -1 }
         cursor += 1
+        if input[cursor] == ASCII.carriageReturn {
+            position = cursor + 2
+            return first
+        }
         var value = first
         let end = min(input.count - 2, position + 10)
         while cursor <= end {

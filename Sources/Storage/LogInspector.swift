@@ -98,7 +98,7 @@ package struct LogInspector {
         for name in try source.list() {
             if let number = LogFormat.segmentNumber(of: name) { segments.append((number, name)) }
         }
-        segments.sort { $0.number < $1.number }
+        segments = segments.ordered { $0.number < $1.number }
         for segment in segments { try inspector.inspect(segment.name, number: segment.number, body: body) }
         return refusal
     }

@@ -62,8 +62,8 @@ struct LogRecovery {
                 leftovers.append(name)
             }
         }
-        files.sort { $0.number < $1.number }
-        leftovers.sort { $0.text < $1.text }
+        files = files.ordered { $0.number < $1.number }
+        leftovers = leftovers.ordered { $0.text < $1.text }
         for var file in files {
             bytesTotal += file.size
             try classify(&file)

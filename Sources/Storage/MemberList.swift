@@ -6,7 +6,7 @@ package struct MemberList: Equatable, Sendable, CustomStringConvertible {
     /// Ascending, and none twice.
     package let ids: [NodeID]
 
-    package init(_ ids: some Sequence<NodeID>) { self.ids = Set(ids).sorted() }
+    package init(_ ids: some Sequence<NodeID>) { self.ids = Set(ids).ordered() }
 
     /// The name of the file that holds it.
     package static let fileName = FileName("members")

@@ -72,7 +72,7 @@ extension WriteAheadLog {
     func remember(_ memory: PeerMemory) {
         memories.removeAll { $0.node == memory.node }
         memories.append(memory)
-        memories.sort { $0.node < $1.node }
+        memories = memories.ordered { $0.node < $1.node }
     }
 
     private func append(record memory: PeerMemory) {

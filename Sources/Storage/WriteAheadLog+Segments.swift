@@ -85,7 +85,7 @@ extension WriteAheadLog {
     private func sortSpares() {
         // Every turn comes by here.
         if spares.indices.dropFirst().allSatisfy({ spares[$0 - 1].file.number < spares[$0].file.number }) { return }
-        spares.sort { $0.file.number < $1.file.number }
+        spares = spares.ordered { $0.file.number < $1.file.number }
     }
 
     /// Asks for spare segments of the usual size, so that one is always ready before it is needed.

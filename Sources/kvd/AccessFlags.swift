@@ -1,6 +1,8 @@
 import ArgumentParsing
+import Commands
 import Node
 import Posix
+import Server
 
 /// `yes` or `no`, as Redis's parameters have it.
 enum Answer: String, CaseIterable, ArgumentValue {
@@ -29,8 +31,8 @@ enum AccessFlags {
         do {
             switch (values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
             case (nil, nil): break
-            case (let path?, nil): access.begin(withPassword: try password(in: path))
-            case (nil, let path?): try access.begin(withUsers: UsersFile.read(path), path: path)
+            case (let path?, nil): access.begin(withPassword: try password(in: path), commands: .standard)
+            case (nil, let path?): try access.begin(withUsers: UsersFile.read(path), path: path, commands: .standard)
             default:
                 return Options.Problem(
                     message: "give --requirepass-file or --aclfile, not both: the file of users has a line for 'default'")

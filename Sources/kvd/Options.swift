@@ -1,7 +1,9 @@
 import ArgumentParsing
 import Base
+import Commands
 import Node
 import Posix
+import Server
 import Storage
 
 extension DiskMode: ArgumentValue {}
@@ -197,7 +199,7 @@ extension Options {
                         + "give at most half of the lower bound (\(timeout.least / 2))"))
         }
         let members = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }
-        var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members)
+        var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
         node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.least)
         node.raft.electionTimeoutMax = .milliseconds(timeout.most)

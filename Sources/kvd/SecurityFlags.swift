@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Posix
+import Server
 
 extension SecurityOptions.Mode: ArgumentValue {}
 

@@ -1,4 +1,5 @@
 import Posix
+import Server
 import Storage
 
 /// `kvd --check`: what would keep the node from starting, as far as it shows without a change. The node may run meanwhile.

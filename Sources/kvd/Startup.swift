@@ -2,6 +2,7 @@ import ArgumentParsing
 import Base
 import Node
 import Posix
+import Server
 import Storage
 
 /// Starts a node and runs it to its end.

@@ -3,6 +3,7 @@
 
 import ArgumentParsing
 import Posix
+import Server
 
 switch Options.command.installed(Options.installation).parse(Array(CommandLine.arguments.dropFirst())) {
 case .message(let text):

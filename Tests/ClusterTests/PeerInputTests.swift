@@ -1,6 +1,7 @@
 import Base
-import Node
+import Commands
 import Foundation
+import Node
 import RESP
 import Testing
 
@@ -69,7 +70,7 @@ extension ClusterTests {
             PeerHello(
                 version: version, clusterID: ClusterID(high: cluster, low: cluster), sender: NodeID(sender),
                 receiver: NodeID(receiver),
-                incarnation: Incarnation(1)
+                incarnation: Incarnation(1), release: Release(commands: .standard)
             )
             .encodeFrame(into: frame)
             return frame.view.array

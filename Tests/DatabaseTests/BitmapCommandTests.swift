@@ -2,6 +2,7 @@ import Base
 import RESP
 import Testing
 
+@testable import Commands
 @testable import Database
 
 /// Replies as Redis gives them, `|` for line ends.

@@ -1,8 +1,10 @@
 import Base
+import Commands
 import RESP
 import Testing
 
 @testable import Database
+@testable import Scripting
 
 /// What clients are in the middle of stands in the state, and comes back with it; what is damaged there is found before it is used.
 @Suite struct SystemRecordTests {

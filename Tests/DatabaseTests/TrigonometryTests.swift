@@ -2,6 +2,7 @@ import Base
 import Foundation
 import Testing
 
+@testable import Commands
 @testable import Database
 
 /// The project's own functions against the C library's, whose errors are about half a unit in the last place too.

@@ -1,7 +1,8 @@
 import Base
 import Testing
 
-import kvctl
+import Administration
+import Client
 
 @Suite struct BenchTests {
     @Test func percentilesAreOffByLessThanOnePercent() {
@@ -68,8 +69,8 @@ import kvctl
     }
 
     @Test func numbersAreGrouped() {
-        #expect(BenchText.grouped(0) == "0" && BenchText.grouped(999) == "999" && BenchText.grouped(1000) == "1,000")
-        #expect(BenchText.grouped(1_234_567.8) == "1,234,568" && BenchText.grouped(-123_456) == "-123,456")
+        #expect(grouped(0) == "0" && grouped(999) == "999" && grouped(1000) == "1,000")
+        #expect(grouped(1_234_567.8) == "1,234,568" && grouped(-123_456) == "-123,456")
         #expect(BenchText.row("a", ["1", "22"]) == "a" + String(repeating: " ", count: 33) + "          1         22\n")
     }
 }

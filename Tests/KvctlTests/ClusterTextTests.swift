@@ -3,7 +3,8 @@ import Glibc
 import RESP
 import Testing
 
-import kvctl
+import Administration
+import Client
 
 @Suite struct AddressTests {
     @Test(arguments: [
@@ -176,7 +177,7 @@ import kvctl
     }
 
     @Test func numbersForPeople() {
-        #expect(StatusText.bytes(1023) == "1023 B" && StatusText.bytes(1536) == "1.5 KiB")
+        #expect(byteSize(1023) == "1023 B" && byteSize(1536) == "1.5 KiB")
         #expect(fixed(1.005, 1) == "1.0" && fixed(0.05, 1) == "0.1" && fixed(-2.25, 1) == "-2.3" && fixed(3, 0) == "3")
         #expect(fixed(0.004, 2) == "0.00" && fixed(12.345, 2) == "12.35")
     }

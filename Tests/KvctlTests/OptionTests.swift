@@ -3,7 +3,7 @@ import Foundation
 import Synchronization
 import Testing
 
-import kvctl
+import Administration
 
 /// Which of the options for all commands each command hears: said here for every command, and tried with the program itself.
 @Suite struct OptionTests {

@@ -2,7 +2,7 @@ import Foundation
 import RESP
 import Testing
 
-import kvctl
+import Client
 
 /// The program itself against a real redis-server; skipped, and said so, where none is installed.
 @Suite(.serialized, .enabled(if: RedisServer.isInstalled, "redis-server is not installed"))

@@ -1,7 +1,7 @@
 import RESP
 import Testing
 
-import kvctl
+import Client
 
 /// The expected texts are what redis-cli 7.0 prints with --no-raw and --raw.
 @Suite struct ReplyTextTests {

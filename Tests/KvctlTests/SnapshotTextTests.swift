@@ -2,7 +2,9 @@ import Base
 import RESP
 import Testing
 
-import kvctl
+import Administration
+import Client
+import Transfer
 
 @Suite struct SnapshotFactsTests {
     private func map(_ fields: [(String, Reply)]) -> Reply {

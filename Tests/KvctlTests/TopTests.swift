@@ -1,7 +1,8 @@
 import Base
 import RESP
 import Testing
-import kvctl
+import Administration
+import Client
 
 /// What `kvctl top` makes of two looks at the counters.
 @Suite struct TopTests {

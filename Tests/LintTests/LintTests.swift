@@ -5,6 +5,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
+        "Commands", "Scripting",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -12,21 +13,26 @@ import Testing
         "Base": ["CIntrinsics"],
         "RESP": ["Base"],
         "Consensus": ["Base"],
-        "Database": ["Base", "RESP", "Lua", "Synchronization"],
+        "Database": ["Base", "RESP", "Synchronization"],
+        "Scripting": ["Base", "RESP", "Database", "Lua"],
+        "Commands": ["Base", "RESP", "Database", "Scripting"],
         "DistributedSnapshot": ["Base"],
         "HTTP": ["Base"],
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage"],
         "ArgumentParsing": [],
-        "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "HTTP", "Node", "Storage", "Synchronization"],
-        "kvd": ["ArgumentParsing", "Base", "CLinux", "Consensus", "Glibc", "Node", "Posix", "Storage"],
-        "Simulator": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
-        "Differential": ["Base", "RESP", "Database"],
+        "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
+        "Server": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Posix", "Storage", "Synchronization"],
+        "kvd": ["ArgumentParsing", "Base", "CLinux", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server", "Storage"],
+        "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
+        "Transfer": ["Base", "Client", "Database", "Glibc", "RESP"],
+        "Simulator": ["Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
+        "Differential": ["Base", "RESP", "Commands", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [
             "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",
-            "PlantedFaults", "Simulator",
+            "Commands", "PlantedFaults", "Simulator",
             "Storage",
         ],
     ]

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Testing
 
 @testable import Database
@@ -241,7 +242,7 @@ private struct Client {
     @Test func theFirstPasswordCountsFromTheStartAndOnlyOnce() throws {
         let cluster = try MiniCluster(1) {
             $0.access.confirmsLogins = true
-            $0.access.begin(withPassword: Array("first".utf8))
+            $0.access.begin(withPassword: Array("first".utf8), commands: .standard)
         }
         #expect(Client(cluster, 0)("SET k 1;AUTH first;CONFIG SET requirepass second", milliseconds: 800) == "\(noAuth) +OK +OK")
         cluster.crash(0)
@@ -265,13 +266,15 @@ private struct Client {
 
     @Test func aWrongLineIsNamedWithoutItsWords() {
         let error = #expect(throws: AccessError.self) {
-            try Users(text: ByteView("# ours\nuser a on\nuser b on hush\n"), path: "f")
+            try Users(text: ByteView("# ours\nuser a on\nuser b on hush\n"), path: "f", table: .standard)
         }
         #expect(error?.description == "f:3: rule 2: Syntax error")
     }
 
     @Test func aSelectorThatCouldNotBeReadAgainIsRefused() {
-        #expect(throws: AccessError.self) { try Users(text: ByteView("user x on nopass (+get ~f(*))\n"), path: "f") }
+        #expect(throws: AccessError.self) {
+            try Users(text: ByteView("user x on nopass (+get ~f(*))\n"), path: "f", table: .standard)
+        }
     }
 
     /// Whatever is accepted has to be read again from a record: else a state file would not load.
@@ -295,8 +298,8 @@ private struct Client {
             #expect(throws: Never.self) { for rule in rules.words { try again.apply(rule, context) } }
             #expect(again.words == rules.words)
             let line = Array("user u ".utf8) + words.joined(separator: [0x20])
-            guard let users = line.withView({ try? Users(text: $0, path: "") }) else { continue }
-            #expect(users.text.withView { try? Users(text: $0, path: "") }?.text == users.text)
+            guard let users = line.withView({ try? Users(text: $0, path: "", table: .standard) }) else { continue }
+            #expect(users.text.withView { try? Users(text: $0, path: "", table: .standard) }?.text == users.text)
             readAsFiles += 1
         }
         #expect(readAsFiles > 20)

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import HTTP
 import Node
@@ -106,7 +107,7 @@ final class MiniCluster {
             // Who came later knows all that were there then.
             members: machines.filter { $0.id.rawValue <= max(first, machine.id.rawValue) }.map {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
-            })
+            }, commands: .standard)
         options.log.segmentBytes = 1 << 18
         // Tests send a command on a new connection and then stop messages or disks at once. Those of logins turn it on.
         options.access.confirmsLogins = false

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Database
 import Node
 import Testing
@@ -247,8 +248,11 @@ import Testing
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
         let hello = ByteBuffer()
-        PeerHello(clusterID: ClusterID(high: 9, low: 9), sender: NodeID(2), receiver: NodeID(1), incarnation: Incarnation(1))
-            .encodeFrame(into: hello)
+        PeerHello(
+            clusterID: ClusterID(high: 9, low: 9), sender: NodeID(2), receiver: NodeID(1), incarnation: Incarnation(1),
+            release: .current
+        )
+        .encodeFrame(into: hello)
         machine.node?.handle(.peerAccepted(PeerLinkID(1 << 40), address: "x:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(PeerLinkID(1 << 40), hello.view), now: cluster.now, into: &machine.effects)
         #expect(machine.effects.closePeers.contains(PeerLinkID(1 << 40)))

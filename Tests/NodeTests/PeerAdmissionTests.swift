@@ -120,8 +120,11 @@ import Testing
         let machine = cluster.machines[0]
         let node = try #require(machine.node)
         let (link, hello) = (PeerLinkID(1 << 40), ByteBuffer())
-        PeerHello(clusterID: node.options.clusterID, sender: NodeID(2), receiver: NodeID(1), incarnation: Incarnation(1))
-            .encodeFrame(into: hello)
+        PeerHello(
+            clusterID: node.options.clusterID, sender: NodeID(2), receiver: NodeID(1), incarnation: Incarnation(1),
+            release: .current
+        )
+        .encodeFrame(into: hello)
         node.handle(.peerAccepted(link, address: "x:1"), now: cluster.now, into: &machine.effects)
         node.handle(.peerProven(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
         node.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Database
 import DistributedSnapshot
@@ -35,7 +36,7 @@ import Testing
         try cluster.machines.compactMap { machine in
             guard let bytes = machine.disk.files[SnapshotFile.part(id).name] else { return nil }
             var loader = SnapshotPartFile.Loader(
-                file: "node-\(machine.id).part", clusterID: cluster.clusterID, nodeID: machine.id)
+                file: "node-\(machine.id).part", clusterID: cluster.clusterID, nodeID: machine.id, commands: .standard)
             var problem: StorageError?
             bytes.withView { view in
                 do throws(StorageError) { try loader.append(view) } catch { problem = error }

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Database
 import Storage
@@ -19,7 +20,7 @@ import Testing
     }
 
     private func load(_ bytes: [UInt8], _ cluster: MiniCluster, node: NodeID? = nil) throws -> SnapshotPartFile {
-        var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster.clusterID, nodeID: node)
+        var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster.clusterID, nodeID: node, commands: .standard)
         try bytes.withView { view in try loader.append(view) }
         return try loader.finish()
     }

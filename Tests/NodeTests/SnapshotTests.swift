@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Database
 import DistributedSnapshot
@@ -189,7 +190,7 @@ import Testing
     }
 
     private func load(_ bytes: [UInt8], of node: NodeID, _ cluster: MiniCluster) throws(StorageError) -> SnapshotPartFile {
-        var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster.clusterID, nodeID: node)
+        var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster.clusterID, nodeID: node, commands: .standard)
         var problem: StorageError?
         bytes.withView { view in
             do throws(StorageError) { try loader.append(view) } catch { problem = error }

@@ -192,7 +192,8 @@ import Testing
         let run = try #require(third.node?.incarnation)
         let hello = ByteBuffer()
         PeerHello(
-            clusterID: cluster.clusterID, sender: third.id, receiver: machine.id, incarnation: Incarnation(run.rawValue + 5)
+            clusterID: cluster.clusterID, sender: third.id, receiver: machine.id, incarnation: Incarnation(run.rawValue + 5),
+            release: .current
         )
         .encodeFrame(into: hello)
         let link = PeerLinkID(900)

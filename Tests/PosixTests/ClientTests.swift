@@ -4,6 +4,7 @@ import Node
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// Client connections through the whole loop, on real sockets.
 @Suite struct ClientTests {

@@ -4,6 +4,7 @@ import Node
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// A loop that does not look at its sockets: while it dozes, and while a script holds it up.
 @Suite struct LongTurnTests {

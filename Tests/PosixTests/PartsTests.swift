@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Posix
+@testable import Server
 
 @Suite struct PartsTests {
     @Test func addressesAreReadAndWritten() throws {

@@ -5,6 +5,7 @@ import Synchronization
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// Dialling and accepting peers.
 @Suite struct PeerTests {

@@ -4,6 +4,7 @@ import Node
 import Testing
 
 @testable import Posix
+@testable import Server
 
 extension NetworkMode {
     /// Those that this machine has.

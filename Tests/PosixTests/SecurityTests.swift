@@ -4,6 +4,7 @@ import Node
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// The layer without OpenSSL. Tests/encryption has it with.
 @Suite struct SecurityTests {

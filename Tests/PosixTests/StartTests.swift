@@ -3,6 +3,7 @@ import Glibc
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// The program itself, started wrongly: one clear line each, and the right exit code.
 @Suite struct StartTests {

@@ -7,6 +7,7 @@ import Storage
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// What a test's own machinery can fail with.
 enum TestError: Error { case timedOut(String), system(Int32) }

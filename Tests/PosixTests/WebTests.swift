@@ -4,6 +4,7 @@ import Node
 import Testing
 
 @testable import Posix
+@testable import Server
 
 /// Requests of HTTP through the whole loop, on real sockets.
 @Suite struct WebTests {

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Database
 
 /// Draws commands of all families from the command table. What they do is not modelled: replicas are compared after them.

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Database
 import Node
 import Storage
@@ -19,7 +20,8 @@ extension Simulation {
             // What the disk has lost is what the node does not rely on.
             let name = machine.disk.stateFiles.last(where: { !machine.disk.lost.contains($0) })
         else { return }
-        var loader = StateFileLoader(file: name.text, clusterID: machine.identity.clusterID, nodeID: machine.id)
+        var loader = StateFileLoader(
+            file: name.text, clusterID: machine.identity.clusterID, nodeID: machine.id, commands: .standard)
         let state: StateMachine
         do {
             let bytes = ByteBuffer()

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Node
 import Storage
@@ -47,7 +48,7 @@ extension Simulation {
     private func nodeOptions(_ machine: Machine) -> NodeOptions {
         let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
         let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
-        var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members)
+        var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard)
         // Clocks that nobody has set are the right ones.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
@@ -68,7 +69,7 @@ extension Simulation {
     }
 
     /// It carries out the log as this one does, and knows one version more.
-    private static let nextRelease = Release(name: "next", semantics: Release.current.semantics + [0])
+    private static let nextRelease = Release(name: "next", semantics: Release(commands: .standard).semantics + [0])
 
     /// Before a start: another release may have been installed. There is a way back as long as somebody else has the old one.
     private func install(on machine: Machine) {

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import DistributedSnapshot
 import Node
 import Storage
@@ -71,7 +72,8 @@ extension Simulation {
 
     func readPart(_ id: SnapshotID, of machine: Machine) throws(StorageError) -> SnapshotPartFile {
         let name = SnapshotFile.part(id).name
-        var loader = SnapshotPartFile.Loader(file: name.text, clusterID: machine.identity.clusterID, nodeID: machine.id)
+        var loader = SnapshotPartFile.Loader(
+            file: name.text, clusterID: machine.identity.clusterID, nodeID: machine.id, commands: .standard)
         let buffer = ByteBuffer()
         try machine.disk.read(name, offset: 0, count: try machine.disk.size(of: name), into: buffer)
         try loader.append(buffer.view)

@@ -25,16 +25,13 @@ package struct AccessParameters: Equatable, Sendable {
 }
 
 /// What the state machine knows of access control.
-struct AccessState {
-    var users: Users
-    var parameters = AccessParameters()
+package struct AccessState {
+    package var users: Users
+    package var parameters = AccessParameters()
     /// `users.standard.isRestricted`, which every command asks for.
     private(set) var restrictsDefault = false
 
-    /// Made once: every state that is loaded or read back begins with them.
-    private static let firstUsers = Users()
-
-    init(_ table: CommandTable) { users = table === CommandTable.standard ? AccessState.firstUsers : Users(table: table) }
+    init(_ table: CommandTable) { users = table.firstUsers }
 
     mutating func insert(_ user: User) {
         users.insert(user)

@@ -31,7 +31,7 @@ package struct Denial: Sendable {
     package var message: String { reason == .command ? explanation : "No permissions to access a \(noun)" }
 
     /// What ACL DRYRUN tells.
-    var explanation: String {
+    package var explanation: String {
         "User \(user.text) has no permissions to \(reason == .command ? "run" : "access") the '\(object.text)' \(noun)"
     }
 

@@ -4,10 +4,10 @@ import RESP
 /// Rights at the moment at which a command is carried out. Items of the log name their user, so all nodes judge alike.
 extension Execution {
     /// False where the command at work needs no look: so it is in a cluster without users.
-    @inline(__always) var checksRights: Bool { item.user != 0 || access.restrictsDefault }
+    @inline(__always) package var checksRights: Bool { item.user != 0 || access.restrictsDefault }
 
     /// Why the user of the item at work may not run a command.
-    func denial(of command: Command, _ words: Arguments) -> Denial? {
+    package func denial(of command: Command, _ words: Arguments) -> Denial? {
         guard let user = access.users[id: item.user] else {
             return Array(command.fullName.utf8).withView { Denial(.command, $0, user: Array("(deleted)".utf8)) }
         }
@@ -16,7 +16,7 @@ extension Execution {
 
     /// Replies the error where that user may not run a command, and tells the client's node.
     @inline(never)
-    func refuses(_ command: Command, _ words: Arguments, _ context: Denial.Context, _ reply: ReplyWriter) -> Bool {
+    package func refuses(_ command: Command, _ words: Arguments, _ context: Denial.Context, _ reply: ReplyWriter) -> Bool {
         guard let denial = denial(of: command, words) else { return false }
         switch context {
         case .toplevel: reply.error(text: "NOPERM \(denial.message)")
@@ -45,7 +45,7 @@ extension Execution {
     }
 
     /// For the options of SORT that read keys which no word names: replies the error unless the user may read all keys with it.
-    func refusesSortOption(_ option: StaticString) -> Bool {
+    package func refusesSortOption(_ option: StaticString) -> Bool {
         if !checksRights { return false }
         let words = Arguments()
         words.take(arguments, from: 0, count: arguments.count)
@@ -64,11 +64,11 @@ extension Execution {
     // MARK: changes
 
     /// The user of a name with other rules, or a new one. It counts when it is kept, which has to be the next change.
-    func user(_ name: [UInt8], with rules: UserRules) -> User {
+    package func user(_ name: [UInt8], with rules: UserRules) -> User {
         User(id: access.users[name: name]?.id ?? changes + 1, name: name, rules, table)
     }
 
-    func keep(_ user: User) {
+    package func keep(_ user: User) {
         if !access.users.wereSet && user.id != 0 { keep(access.users.standard) }
         let value = UserRecords.value(of: user)
         withExtendedLifetime(value) { user.name.withView { setRecord(.user, $0, value.view) } }
@@ -76,14 +76,14 @@ extension Execution {
         deliveries.accessChanged()
     }
 
-    func removeUser(_ name: [UInt8]) {
+    package func removeUser(_ name: [UInt8]) {
         name.withView { _ = removeRecord(.user, $0) }
         access.users.remove(name)
         deliveries.accessChanged()
     }
 
     /// `requirepass`, by its hash; empty for none.
-    func requirePassword(_ hash: ByteView) {
+    package func requirePassword(_ hash: ByteView) {
         var rules = access.users.standard.rules
         if hash.isEmpty && !rules.needsPassword { return }
         rules.require(hash.isEmpty ? nil : hash.array)

@@ -1,7 +1,7 @@
 import Base
 
 /// Why a rule of ACL SETUSER can't be applied, as Redis words it where Redis has it.
-enum RuleError: String, Error {
+package enum RuleError: String, Error {
     case syntax = "Syntax error"
     case unknownName = "Unknown command or category name in ACL"
     case keyBehindAll =
@@ -24,10 +24,14 @@ package struct AccessError: Error, CustomStringConvertible {
 /// The words that describe a user.
 package enum Rules {
     /// What the meaning of rules depends on.
-    struct Context {
+    package struct Context {
         let table: CommandTable
         /// `acl-pubsub-default` is `allchannels`.
-        var grantsChannels = false
+        var grantsChannels: Bool
+
+        package init(table: CommandTable, grantsChannels: Bool = false) {
+            (self.table, self.grantsChannels) = (table, grantsChannels)
+        }
     }
 
     /// Bytes of the rules of one user, and of one ACL SETUSER.
@@ -42,20 +46,20 @@ package enum Rules {
         return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     }
 
-    static func isHash(_ text: [UInt8]) -> Bool {
+    package static func isHash(_ text: [UInt8]) -> Bool {
         text.count == 2 * SHA256.byteCount && text.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
     }
 
     /// Whether a byte may stand in no name and no pattern.
     static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0D).contains(byte) }
 
-    static func checkName(_ name: [UInt8]) throws(AccessError) {
+    package static func checkName(_ name: [UInt8]) throws(AccessError) {
         if name.contains(where: isSeparator) { throw AccessError("Usernames can't contain spaces or null characters") }
         if name.isEmpty || name.count > 256 { throw AccessError("A username has 1 to 256 bytes") }
     }
 
     /// Makes one rule of the words of each selector.
-    static func grouped(_ words: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
+    package static func grouped(_ words: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
         var rules: [[UInt8]] = []
         var opening: [UInt8]?
         for word in words {
@@ -71,13 +75,13 @@ package enum Rules {
         return rules
     }
 
-    static func checkSize(_ rules: [[UInt8]]) throws(AccessError) {
+    package static func checkSize(_ rules: [[UInt8]]) throws(AccessError) {
         if rules.reduce(0, { $0 + $1.count + 1 }) > bytesMax {
             throw AccessError("The rules of a user have at most \(bytesMax) bytes")
         }
     }
 
-    static func failure(_ error: RuleError, in rule: [UInt8]) -> AccessError {
+    package static func failure(_ error: RuleError, in rule: [UInt8]) -> AccessError {
         AccessError("Error in ACL SETUSER modifier '\(rule.text)': \(error.rawValue)")
     }
 

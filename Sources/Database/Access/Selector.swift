@@ -2,7 +2,7 @@ import Base
 import RESP
 
 /// One set of rights to commands, keys and channels. A command is allowed when one selector of its user allows all of it.
-struct Selector: Sendable {
+package struct Selector: Sendable {
     private struct KeyPattern {
         let pattern: [UInt8]
         var reads: Bool
@@ -127,13 +127,13 @@ struct Selector: Sendable {
 
     // MARK: as text
 
-    var keyRules: [[UInt8]] {
+    package var keyRules: [[UInt8]] {
         keys?.map { Array((!$0.writes ? "%R~" : !$0.reads ? "%W~" : "~").utf8) + $0.pattern } ?? [Array("~*".utf8)]
     }
 
-    var channelRules: [[UInt8]] { (channels ?? [Selector.star]).map { [UInt8(ascii: "&")] + $0 } }
+    package var channelRules: [[UInt8]] { (channels ?? [Selector.star]).map { [UInt8(ascii: "&")] + $0 } }
 
-    var commandRules: [[UInt8]] {
+    package var commandRules: [[UInt8]] {
         let first = Array((beginsWithAllCommands ? "+@all" : "-@all").utf8)
         return [first] + commands.map { [UInt8(ascii: $0.allows ? "+" : "-")] + $0.name }
     }

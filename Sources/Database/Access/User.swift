@@ -2,22 +2,22 @@ import Base
 import RESP
 
 /// What the rules of ACL SETUSER change.
-struct UserRules: Sendable {
+package struct UserRules: Sendable {
     private(set) var isEnabled = false
     private(set) var needsPassword = true
     /// Kept and shown; RESTORE checks its payload either way.
     private var sanitizes = true
     /// `Rules.hash` of each.
-    private(set) var passwords: [[UInt8]] = []
+    package private(set) var passwords: [[UInt8]] = []
     /// The first has the rules that stand outside of parentheses.
-    fileprivate(set) var selectors: [Selector]
+    package fileprivate(set) var selectors: [Selector]
 
     private static let countMax = 64
 
     /// Of a new user, who may do nothing.
-    init(_ context: Rules.Context) { selectors = [Selector(context)] }
+    package init(_ context: Rules.Context) { selectors = [Selector(context)] }
 
-    mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
+    package mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
         guard let sign = rule.first.map({ Unicode.Scalar($0) }) else { return }
         switch (rule.keyword, sign) {
         case ("on", _): isEnabled = true
@@ -59,7 +59,7 @@ struct UserRules: Sendable {
         return hash
     }
 
-    var flags: [[UInt8]] {
+    package var flags: [[UInt8]] {
         let words = [
             isEnabled ? "on" : "off", needsPassword ? nil : "nopass", sanitizes ? "sanitize-payload" : "skip-sanitize-payload",
         ]
@@ -83,11 +83,11 @@ package final class User: Sendable {
     /// What items of the log know it by: 0 for `default`, and never used again after the user is deleted.
     package let id: UInt64
     package let name: [UInt8]
-    let rules: UserRules
+    package let rules: UserRules
     /// Whether there is anything that it may not do.
     package let isRestricted: Bool
     /// As ACL LIST shows it, and as the file of users has it.
-    let line: [UInt8]
+    package let line: [UInt8]
 
     /// The name of the user that connections begin as.
     package static let defaultName = Array("default".utf8)

@@ -15,7 +15,7 @@ package struct Users: Sendable {
     package static let bytesMax = 1 << 20
 
     /// `default` alone, who may do everything: with this password, or without any.
-    package init(password: ByteView? = nil, table: CommandTable = .standard) {
+    package init(password: ByteView? = nil, table: CommandTable) {
         let context = Rules.Context(table: table)
         var rules = UserRules(context)
         for rule in ["on", "~*", "&*", "+@all"] { try? rules.apply(Array(rule.utf8), context) }
@@ -28,10 +28,10 @@ package struct Users: Sendable {
     package subscript(name name: [UInt8]) -> User? { byName[name] }
 
     /// In the order of their names.
-    var all: [User] { byName.values.sorted { $0.name.lexicographicallyPrecedes($1.name) } }
+    package var all: [User] { byName.values.ordered { $0.name.lexicographicallyPrecedes($1.name) } }
 
     /// Throws where a user would not fit in the place of the one of its name.
-    func checkRoom(for user: User) throws(AccessError) {
+    package func checkRoom(for user: User) throws(AccessError) {
         try Rules.checkSize(user.rules.words)
         let growth = user.line.count - (byName[user.name]?.line.count ?? -1)
         if growth > 0 && byteCount + growth > Users.bytesMax {
@@ -62,8 +62,7 @@ package struct Users: Sendable {
     ///
     /// - Parameter grantsChannels: `acl-pubsub-default` is `allchannels`.
     /// - Throws: at the first line that is wrong. Rules are named by their number: one that can't be read may be a password.
-    package init(text: ByteView, path: String, grantsChannels: Bool = false, table: CommandTable = .standard) throws(AccessError)
-    {
+    package init(text: ByteView, path: String, grantsChannels: Bool = false, table: CommandTable) throws(AccessError) {
         self.init(table: table)
         let context = Rules.Context(table: table, grantsChannels: grantsChannels)
         var named: Set<[UInt8]> = []

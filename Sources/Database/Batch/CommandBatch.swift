@@ -91,7 +91,8 @@ package enum CommandBatch {
         check(kind.isWhole, "pieces are written by who cuts them")
         appendItemHeader(
             kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
-        for index in 0..<arguments.count { buffer.append(arguments[index]) }
+        let words = arguments.views
+        for index in 0..<words.count { buffer.append(words[index]) }
     }
 
     /// Appends what stands before the arguments' bytes.
@@ -108,7 +109,8 @@ package enum CommandBatch {
         buffer.append(byte: (version == .three ? protocolBit : 0) | kind.rawValue << 4 | UInt8(database))
         buffer.append(variable: connection)
         buffer.append(variable: UInt64(arguments.count))
-        for index in 0..<arguments.count { buffer.append(variable: UInt64(arguments[index].count)) }
+        let words = arguments.views
+        for index in 0..<words.count { buffer.append(variable: UInt64(words[index].count)) }
     }
 
     // MARK: reading

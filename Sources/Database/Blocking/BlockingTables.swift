@@ -22,7 +22,7 @@ struct WaiterRecords: SystemTable {
         execution.forEachRecord(kind) { key, value, deadline in
             found.append((key.integer(at: 0, as: UInt64.self).bigEndian, value.array, deadline))
         }
-        for waiter in found.sorted(by: { $0.sequence < $1.sequence }) {
+        for waiter in found.ordered(by: { $0.sequence < $1.sequence }) {
             waiter.record.withView { execution.index(sequence: waiter.sequence, $0, deadline: waiter.deadline) }
         }
     }

@@ -16,16 +16,20 @@ extension Execution {
     package static let waiterBytesMax = 64 << 20
 
     /// What a command waits for that found no data.
-    struct Wish {
+    package struct Wish {
         var type: ValueType
         /// Which of its words are keys.
         var keys: Range<Int>
         /// Milliseconds, 0 for ever.
         var timeout: Int64
         /// Whether it fails when a key is gone.
-        var needsKey = false
+        var needsKey: Bool
         /// Words that mean something else when they are read again (`$`), by their index.
-        var fixed: [Int: [UInt8]] = [:]
+        package var fixed: [Int: [UInt8]] = [:]
+
+        package init(type: ValueType, keys: Range<Int>, timeout: Int64, needsKey: Bool = false) {
+            (self.type, self.keys, self.timeout, self.needsKey) = (type, keys, timeout, needsKey)
+        }
     }
 
     /// Whether what the command at work takes out is for a client that may be gone before it has it (`handOver`). What is carried out once is
@@ -35,7 +39,7 @@ extension Execution {
     /// Ends a command that found no data: its client waits, or goes on to.
     ///
     /// - Parameter replyNothing: the reply where nobody may wait, in a transaction or a script.
-    func awaitData(_ wish: Wish, _ replyNothing: (ReplyWriter) -> Void = { $0.nullArray() }) {
+    package func awaitData(_ wish: Wish, _ replyNothing: (ReplyWriter) -> Void = { $0.nullArray() }) {
         if isTriedAgain {
             waitsOn = true
         } else if mayWait {
@@ -46,7 +50,7 @@ extension Execution {
     }
 
     /// The argument at `index` as a timeout in seconds: milliseconds, 0 for none. Nil after the error was replied.
-    func timeoutArgument(_ index: Int) -> Int64? {
+    package func timeoutArgument(_ index: Int) -> Int64? {
         guard let seconds = parseSeconds(arguments[index]), !seconds.isNaN else {
             reply.error("ERR timeout is not a float or out of range")
             return nil
@@ -119,14 +123,14 @@ extension Execution {
         else {
             return check(false, "the record of a waiting command can be read")
         }
-        let group = head.needsKey ? StreamReadRequest.group(in: words, before: head.keys.lowerBound) : nil
+        let group = head.needsKey ? Execution.group(in: words, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, deadline: deadline, byteCount: record.count)
         waiters.add(waiter, keys: head.keys.map { words[$0] })
         observersChanged()
     }
 
     /// Changed keys are told of while anybody waits.
-    func observersChanged() {
+    package func observersChanged() {
         if waiters.isEmpty { observers.remove(.waiters) } else { observers.insert(.waiters) }
     }
 
@@ -230,7 +234,7 @@ extension Execution {
     }
 
     /// Ends a wait without data.
-    func giveUp(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
+    package func giveUp(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
         forget(waiter)
         answer(waiter, reply)
     }
@@ -261,7 +265,7 @@ extension Execution {
     }
 
     /// Has the readers of a stream's groups tried again: a group is gone.
-    func noteGroupGone(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
+    package func noteGroupGone(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
 }
 
 extension StateMachine {
@@ -284,4 +288,20 @@ extension StateMachine {
     package func waitingWithDeadline(at node: NodeID) -> Int { execution.waiters.countWithDeadline(of: node) }
     /// Commands that wait for data, in the whole cluster.
     package var waitingCommands: Int { execution.waiters.count }
+}
+
+extension Execution {
+    /// The name of the group in the words of an XREADGROUP that was carried out and reads the keys from `keys` on.
+    private static func group(in words: Arguments, before keys: Int) -> [UInt8]? {
+        var (index, group) = (1, [UInt8]?.none)
+        while index < keys - 1 {
+            if words[index].equalsIgnoringCase("group") {
+                group = words[index + 1].array
+                index += 3
+            } else {
+                index += words[index].equalsIgnoringCase("noack") ? 1 : 2
+            }
+        }
+        return group
+    }
 }

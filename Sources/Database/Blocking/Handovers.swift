@@ -25,7 +25,7 @@ extension Execution {
     }
 
     /// `count` elements are about to be popped from an end of a list.
-    func handOver(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
+    package func handOver(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
         if !handsOver { return }
         handOver(commands: 1) { record in
             RecordedWords.append(count: 2 + count, to: record)
@@ -45,7 +45,7 @@ extension Execution {
     }
 
     /// `count` members are about to be popped from a sorted set. One that is there again by then keeps its new score.
-    func handOver(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
+    package func handOver(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
         if !handsOver { return }
         handOver(commands: 1) { record in
             RecordedWords.append(count: 3 + 2 * count, to: record)
@@ -84,7 +84,7 @@ extension Execution {
     }
 
     /// A database is emptied: what was taken out of it before is still its clients', and who does not get it does not bring it back.
-    func forgetHandovers(from database: Int) {
+    package func forgetHandovers(from database: Int) {
         if clusterVersion < .second { return dropHandovers(from: database) }
         rewriteHandovers { place, record in
             if record.view[place] != UInt8(database) || record.view[place + 1] == 0 { return false }
@@ -208,6 +208,6 @@ final class Handovers {
     func newestFirst(_ isMeant: (ClientReference) -> Bool) -> [(sequence: UInt64, client: ClientReference)] {
         var found: [(sequence: UInt64, client: ClientReference)] = []
         for (client, sequences) in byClient where isMeant(client) { found += sequences.map { ($0, client) } }
-        return found.sorted { $0.sequence > $1.sequence }
+        return found.ordered { $0.sequence > $1.sequence }
     }
 }

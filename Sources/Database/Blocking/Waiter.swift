@@ -2,7 +2,7 @@ import Base
 import RESP
 
 /// A command that found no data and waits for it: what is known of it besides its words, which are in its record.
-final class Waiter {
+package final class Waiter {
     /// Its place among all that wait: who came first has the lower number. The key of its record.
     let sequence: UInt64
     let client: ClientReference

@@ -44,7 +44,7 @@ final class WaitingLine {
     fileprivate var isEmpty: Bool { queues.isEmpty }
 
     /// The numbers of all who stand here, ascending.
-    fileprivate var sequences: [UInt64] { queues.values.flatMap(\.sequences).sorted() }
+    fileprivate var sequences: [UInt64] { queues.values.flatMap(\.sequences).ordered() }
 
     fileprivate func enter(_ waiter: Waiter) {
         let queue = queues[waiter.group] ?? Queue(group: waiter.group)
@@ -87,7 +87,7 @@ final class WaitingLine {
 
 /// The index over the records of waiting commands: who waits for which key, and which keys have changed. Made anew from the records when a
 /// state is loaded. The order of its dictionaries decides nothing.
-final class WaitingLines {
+package final class WaitingLines {
     private let seed: UInt64
     private var waiters: [UInt64: Waiter] = [:]
     private var byClient: [ClientReference: UInt64] = [:]
@@ -111,7 +111,7 @@ final class WaitingLines {
     subscript(sequence: UInt64) -> Waiter? { waiters[sequence] }
 
     /// What a client waits with.
-    func waiter(of client: ClientReference) -> Waiter? { byClient[client].flatMap { waiters[$0] } }
+    package func waiter(of client: ClientReference) -> Waiter? { byClient[client].flatMap { waiters[$0] } }
 
     /// Who waits with an id of KV.ONCE: more than one, when a client has sent it again.
     func waiting(with id: [UInt8]) -> [Waiter] { byOnceID[id]?.compactMap { waiters[$0] } ?? [] }
@@ -136,7 +136,7 @@ final class WaitingLines {
     }
 
     /// All waiters in the order in which they came.
-    var inOrder: [Waiter] { waiters.values.sorted { $0.sequence < $1.sequence } }
+    var inOrder: [Waiter] { waiters.values.ordered { $0.sequence < $1.sequence } }
 
     // MARK: standing in line
 

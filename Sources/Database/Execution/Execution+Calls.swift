@@ -6,7 +6,7 @@ extension Execution {
     /// `scratch`, and goes on with its own arguments and reply; a database that was selected within stays selected.
     ///
     /// - Parameter innerMayWait: whether it may wait for data, as the outer one may (KV.ONCE).
-    func call(
+    package func call(
         _ inner: Command, _ words: Arguments.Views, reply innerReply: ReplyWriter, mayWait innerMayWait: Bool = false
     ) {
         let outerCommand = Unmanaged.passUnretained(command)
@@ -39,7 +39,7 @@ extension Execution {
 
     /// Notes that a key has changed, was made or removed, for whoever watches it, waits for it or keeps it.
     @inline(__always)
-    func noteChange(_ key: ByteView) { if isObserved { observeChange(key, database) } }
+    package func noteChange(_ key: ByteView) { if isObserved { observeChange(key, database) } }
 
     /// As `noteChange(_:)`, in another database.
     @inline(__always)

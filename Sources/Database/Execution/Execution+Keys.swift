@@ -18,7 +18,7 @@ extension Execution {
     }
 
     /// Moves a key that is there with value and deadline to another name or database, whose old value is dropped.
-    func move(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
+    package func move(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         noteChange(key)
         keyspace.move(key, to: destination, in: other, stamp: stamp())
         notify(.new, "new", destination, in: other)
@@ -26,7 +26,7 @@ extension Execution {
     }
 
     /// Copies a key that is there with value and deadline to another name or database, whose old value is dropped.
-    func copy(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
+    package func copy(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         guard let entry = keyspace.find(key) else {
             check(false, "only a key that is there is copied")
             return
@@ -45,8 +45,13 @@ extension Execution {
         notify(.generic, "copy_to", destination, in: other)
     }
 
+    /// Whether a word is one that FLUSHALL and its like take.
+    package static func isFlushMode(_ word: ByteView) -> Bool {
+        word.equalsIgnoringCase("async") || word.equalsIgnoringCase("sync")
+    }
+
     /// Drops all keys of a database.
-    func flush(_ keyspace: Keyspace) {
+    package func flush(_ keyspace: Keyspace) {
         // Whoever keeps what it has read may also know of keys that they are not there.
         if observers.contains(.caches) { deliveries.changedAll() }
         if keyspace.count == 0 { return }
@@ -56,7 +61,7 @@ extension Execution {
     }
 
     /// Swaps two databases for everybody.
-    func swapDatabases(_ first: Int, _ second: Int) {
+    package func swapDatabases(_ first: Int, _ second: Int) {
         _ = stamp()
         if first == second { return }
         if observers.contains(.watches) {
@@ -71,11 +76,11 @@ extension Execution {
     }
 
     /// Seconds since this node last used a key.
-    func idleSeconds(_ entry: StoredKey) -> Int64 {
+    package func idleSeconds(_ entry: StoredKey) -> Int64 {
         let now = UInt32(truncatingIfNeeded: observedTime.microseconds / 1_000_000)
         return Int64((now &- entry.accessSeconds) & 0xFF_FFFF)
     }
 
     /// Replies the lines of a HELP subcommand between Redis's first and last ones.
-    func replyHelp(_ name: String, _ lines: [String]) { CommandHelp.reply(name, lines, reply) }
+    package func replyHelp(_ name: String, _ lines: [String]) { CommandHelp.reply(name, lines, reply) }
 }

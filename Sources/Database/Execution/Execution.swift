@@ -11,7 +11,7 @@ import RESP
 /// arguments) are not counted: counting them was a third of the time of a short command.
 ///
 /// A body either replies an error and changes nothing, or does all of its work: it checks everything first.
-package final class Execution {
+@usableFromInline package final class Execution {
     /// Databases of a group.
     package static let databases = 16
 
@@ -24,15 +24,15 @@ package final class Execution {
     /// The selected database.
     @exclusivity(unchecked) private var selected: Unmanaged<Keyspace>
     /// The seed of all hashes.
-    let seed: UInt64
+    package let seed: UInt64
     /// Its number.
-    @exclusivity(unchecked) package internal(set) var database = 0
+    @usableFromInline @exclusivity(unchecked) package internal(set) var database = 0
     /// All databases by number, and behind them the keyspace of the system records.
     @exclusivity(unchecked) package internal(set) var keyspaces: [Keyspace]
     /// The state machine's time: of the entry, or for a read of the last entry applied. What is due by it is gone.
     @exclusivity(unchecked) package internal(set) var now = WallTime(microseconds: 0)
     /// The time that remaining lifetimes are reckoned from: `now`, or later for a read.
-    @exclusivity(unchecked) package internal(set) var observedTime = WallTime(microseconds: 0)
+    @exclusivity(unchecked) package var observedTime = WallTime(microseconds: 0)
     /// Random numbers of the entry's seed (for a read: of the reading node's).
     @exclusivity(unchecked) package var random = RandomGenerator(seed: 0)
     /// When collections leave their small form: configuration that is part of the replicated state.
@@ -48,7 +48,7 @@ package final class Execution {
     /// This node's figures for INFO.
     @exclusivity(unchecked) package var statistics = DatabaseStatistics()
     /// Whether the end of an entry removes keys that are due (DEBUG SET-ACTIVE-EXPIRE). Replicated.
-    @exclusivity(unchecked) package internal(set) var removesExpiredKeys = true
+    @exclusivity(unchecked) package var removesExpiredKeys = true
     /// The item of the log that is carried out.
     @exclusivity(unchecked) package internal(set) var item = StateMachine.Item()
     /// Whether the command at work may wait for data: not within another one, and not when it is tried again.
@@ -59,13 +59,13 @@ package final class Execution {
     @exclusivity(unchecked) var observers: Observers = []
     @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
     /// The entry of the log that is carried out.
-    @exclusivity(unchecked) var entryIndex = LogIndex.zero
+    @exclusivity(unchecked) package var entryIndex = LogIndex.zero
     /// Who waits for data.
-    let waiters: WaitingLines
+    package let waiters: WaitingLines
     /// What was taken out for clients that have not got it yet.
     let handovers = Handovers()
     /// A command that waits is tried again; whether it found nothing.
-    @exclusivity(unchecked) var isTriedAgain = false
+    @exclusivity(unchecked) package var isTriedAgain = false
     @exclusivity(unchecked) var waitsOn = false
     /// The number of what the command that was carried out last hands over to its client; 0 for nothing.
     @exclusivity(unchecked) var handover: UInt64 = 0
@@ -87,32 +87,32 @@ package final class Execution {
     @exclusivity(unchecked) var onceAtWork: OnceID?
     var isOnceAtWork: Bool { onceAtWork != nil }
     /// Which keyspace events are wanted (`notify-keyspace-events`). Replicated.
-    @exclusivity(unchecked) var notified: KeyspaceEventKinds = []
+    @usableFromInline @exclusivity(unchecked) package var notified: KeyspaceEventKinds = []
     /// Those of the command at work.
-    package let events = KeyspaceEvents()
+    @usableFromInline package let events = KeyspaceEvents()
     /// Scripts that EVALSHA finds, and what runs them.
-    @exclusivity(unchecked) var scripts = ScriptShelf()
-    @exclusivity(unchecked) var scriptEngine: ScriptEngine?
+    @exclusivity(unchecked) package var scripts = ScriptShelf()
+    @exclusivity(unchecked) package internal(set) var scriptRunner: (any ScriptRunner)?
     /// What a script may take. Replicated.
-    @exclusivity(unchecked) var scriptLimits = ScriptLimits()
+    @exclusivity(unchecked) package var scriptLimits = ScriptLimits()
     /// Instructions that scripts may go on for before they are suspended. The node's own: no result depends on it.
     @exclusivity(unchecked) package var scriptSlice = Int.max
     @exclusivity(unchecked) package var scriptMeter = ScriptMeter()
     /// What the log says of the script at work.
-    @exclusivity(unchecked) var scriptOrders = ScriptOrders()
+    @exclusivity(unchecked) package var scriptOrders = ScriptOrders()
     /// Planted: scripts read this clock, which is not the log's.
     @exclusivity(unchecked) package var plantedClock: WallTime?
     /// A script stands still in the middle of its work, and with it all that follows it, innermost first.
-    @exclusivity(unchecked) var isSuspended = false
+    @exclusivity(unchecked) package var isSuspended = false
     @exclusivity(unchecked) var continuations: [() -> Void] = []
     /// What other clients are to be told.
     package let deliveries = Deliveries()
     /// Who listens to what.
-    @exclusivity(unchecked) var subscriptions: SubscriptionIndex
+    @exclusivity(unchecked) package var subscriptions: SubscriptionIndex
     /// Which messages are kept for subscribers that come back.
     @exclusivity(unchecked) var history: MessageHistory
     /// Replicated.
-    @exclusivity(unchecked) var historyLimits = HistoryLimits()
+    @exclusivity(unchecked) package var historyLimits = HistoryLimits()
     let historyRecord = ByteBuffer(capacity: 64)
     /// Who can come back, where those who are gone have been, and what the runs with such clients have got.
     @exclusivity(unchecked) var listenerNames = ListenerNames()
@@ -123,16 +123,16 @@ package final class Execution {
     @exclusivity(unchecked) var volatilePatterns: [[UInt8]] = []
     /// By which names clients of Sentinel know the cluster.
     @exclusivity(unchecked) var sentinelNames = SentinelNames.first
-    @exclusivity(unchecked) var access: AccessState
+    @exclusivity(unchecked) package var access: AccessState
     /// The key of the subscription's record that is looked for.
     let subscriptionName = ByteBuffer(capacity: 64)
     /// The key of the system record that is looked for.
     let recordName = ByteBuffer(capacity: 64)
     let sequenceName = ByteBuffer(capacity: 16)
     /// Counts of HyperLogLogs that this node need not work out again. Not replicated.
-    @exclusivity(unchecked) var hyperLogLogCounts = HyperLogLogCounts()
+    @exclusivity(unchecked) package var hyperLogLogCounts = HyperLogLogCounts()
     /// For texts of numbers and other short-lived bytes.
-    let scratch = ByteBuffer()
+    package let scratch = ByteBuffer()
     /// The table that commands were resolved with.
     @exclusivity(unchecked) package internal(set) var table: CommandTable
     /// By which rules the log is carried out.
@@ -140,7 +140,7 @@ package final class Execution {
     /// Before the first command.
     private let noArguments = Arguments()
     /// What was dropped and is freed in steps.
-    let graveyard = Graveyard()
+    package let graveyard = Graveyard()
     /// Small collections that the command at work has opened.
     let open = OpenValues()
     /// Records of the state that are open.
@@ -176,7 +176,7 @@ package final class Execution {
 
     /// Makes a database the selected one.
     @inline(__always)
-    func select(_ number: Int) {
+    package func select(_ number: Int) {
         if number == database { return }
         database = number
         selectAgain()
@@ -219,7 +219,7 @@ package final class Execution {
     }
 
     /// Notes that a key is used, whoever asks (TOUCH).
-    func noteUse(_ entry: StoredKey) { entry.accessSeconds = accessSeconds }
+    package func noteUse(_ entry: StoredKey) { entry.accessSeconds = accessSeconds }
 
     /// As `lookupRead(_:)`, without noting the access (EXISTS, TYPE, TTL, …).
     package func lookupUntouched(_ key: ByteView) -> StoredKey? {
@@ -256,7 +256,7 @@ package final class Execution {
     }
 
     /// The entry of a key that a command only reads, also where it stores its result elsewhere and so is carried out in the log.
-    func lookupSource(_ key: ByteView) -> StoredKey? {
+    package func lookupSource(_ key: ByteView) -> StoredKey? {
         if isRead { return lookupRead(key) }
         if let entry = lookupWrite(key) { return entry }
         notify(.missed, "keymiss", key)
@@ -264,7 +264,7 @@ package final class Execution {
     }
 
     /// Tells of a key that a command reads and that is absent, where earlier releases said nothing.
-    func noteMiss(_ key: ByteView) { if clusterVersion >= .second { notify(.missed, "keymiss", key) } }
+    package func noteMiss(_ key: ByteView) { if clusterVersion >= .second { notify(.missed, "keymiss", key) } }
 
     @inline(never)
     private func removeDue(_ key: ByteView, in keyspace: Keyspace) {
@@ -273,10 +273,10 @@ package final class Execution {
     }
 
     /// Whether an entry's deadline is still to come.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
-    private func isStillAlive(_ entry: StoredKey) -> Bool {
+    @usableFromInline func isStillAlive(_ entry: StoredKey) -> Bool {
         if let deadline = entry.deadline, deadline <= now.milliseconds { return false }
         if !entry.hasFieldDeadlines { return true }
         // From here on the hash shows what is left of it by now.
@@ -287,7 +287,7 @@ package final class Execution {
 
     /// Keys that are there, in the selected database. Those that are due wait for the end of an entry to be removed, and are not
     /// counted; the time it takes is in proportion to them.
-    func countOfLiving() -> Int {
+    package func countOfLiving() -> Int {
         var due = keyspace.heap.countDue(by: now.milliseconds)
         keyspace.forEachHash(dueBy: now.milliseconds) { key in
             guard let entry = keyspace.find(key) else { return }
@@ -318,7 +318,7 @@ package final class Execution {
 
     /// What the set at a key holds that is read. Valid until the next change; nothing is opened.
     @inline(__always)
-    func readSet(at key: ByteView) -> Found<SetContent> {
+    package func readSet(at key: ByteView) -> Found<SetContent> {
         guard let entry = lookupRead(key) else { return .absent }
         if !entry.holds(.set) {
             wrongType()
@@ -328,7 +328,7 @@ package final class Execution {
     }
 
     /// How many elements the collection of a key has that is read.
-    func readCount(_ type: ValueType, at key: ByteView) -> Found<Int> {
+    package func readCount(_ type: ValueType, at key: ByteView) -> Found<Int> {
         guard let entry = lookupRead(key) else { return .absent }
         if !entry.holds(type) {
             wrongType()
@@ -356,7 +356,7 @@ package final class Execution {
     /// is left in it. False where the key is absent. As `write(_:at:)` and `changed(_:at:)`, but no reference is counted, as nobody
     /// keeps the collection: that was a fifth of a short command.
     @inline(__always)
-    func change<Value: CollectionValue>(_ type: Value.Type, at key: ByteView, _ body: (Value) -> Bool) -> Bool {
+    package func change<Value: CollectionValue>(_ type: Value.Type, at key: ByteView, _ body: (Value) -> Bool) -> Bool {
         guard let entry = lookupWrite(key) else { return false }
         if !entry.holds(type.type) {
             wrongType()
@@ -429,7 +429,7 @@ package final class Execution {
     }
 
     /// Sets a string of `byteCount` bytes, all of which `fill` writes. What was there may be read meanwhile.
-    func setString(_ key: ByteView, byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
+    package func setString(_ key: ByteView, byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         notifySetting(key)
         keyspace.setString(key, byteCount: byteCount, stamp: stamp(), fill)
         noteChange(key)
@@ -480,7 +480,7 @@ package final class Execution {
     }
 
     /// As `changed(_:at:)`, after deadlines of a hash's fields were set or dropped.
-    func fieldDeadlinesChanged(_ hash: HashValue, at key: ByteView) {
+    package func fieldDeadlinesChanged(_ hash: HashValue, at key: ByteView) {
         if let entry = hash.entry { keyspace.fieldDeadlinesChanged(entry) }
         changed(hash, at: key)
     }
@@ -507,7 +507,7 @@ package final class Execution {
     /// - Parameters:
     ///   - entry: what `lookupWrite` found, where nothing was changed since.
     ///   - isChange: false where the string will be as it was, in another form.
-    func mutableString(
+    package func mutableString(
         _ key: ByteView, entry: StoredKey?, byteCount: Int, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
         if isChange || clusterVersion < .second { noteChange(key) }
@@ -576,24 +576,4 @@ package final class Execution {
     package func replyString(_ entry: StoredKey) {
         if let integer = entry.integer { reply.bulk(decimal: integer) } else { reply.bulk(entry.bytes) }
     }
-}
-
-/// This node's figures since it started; not replicated.
-package struct DatabaseStatistics: Sendable {
-    /// Reads that found their key.
-    package var hits: UInt64 = 0
-    /// Reads that did not.
-    package var misses: UInt64 = 0
-    /// Keys that were removed because their deadline had come.
-    package var expiredKeys: UInt64 = 0
-    /// Fields of hashes that were removed because their deadline had come.
-    package var expiredFields: UInt64 = 0
-    /// Waiting commands that were tried again.
-    package var waitersTried: UInt64 = 0
-    /// Items of the log carried out.
-    package var itemsExecuted: UInt64 = 0
-    /// Items of the log skipped because they came twice or too early.
-    package var itemsSkipped: UInt64 = 0
-
-    package init() {}
 }

@@ -3,12 +3,13 @@
 
 extension Command {
     /// Whether each node has its own answer.
-    var isNodesOwn: Bool { Command.nodesOwn.contains(fullName) }
+    package var isNodesOwn: Bool { Command.nodesOwn.contains(fullName) }
 
     private static let nodesOwn: Set<String> = ["object|idletime", "object|freq", "memory|usage", "debug|object"]
 }
 
 extension Execution {
     /// The error for one of them where all nodes must answer alike.
-    static let notTheSame: StaticString = "ERR each node has its own answer to this command, and here all must have the same"
+    package static let notTheSame: StaticString =
+        "ERR each node has its own answer to this command, and here all must have the same"
 }

@@ -137,7 +137,7 @@ package struct FormBorders: Sendable {
             case .stream: [limits.streamNodeBytes]
             }
         own.removeAll { $0 <= 0 || $0 >= bytesMax }
-        return Set(own + fixedBytes[Int(type.rawValue)]).sorted()
+        return Set(own + fixedBytes[Int(type.rawValue)]).ordered()
     }
 
     // MARK: counts
@@ -160,7 +160,7 @@ package struct FormBorders: Sendable {
         case .stream: own = [limits.streamNodeEntries, limits.streamNodeEntries * CountedNode.childrenMax]
         }
         own.removeAll { $0 <= 0 || $0 >= countMax }
-        return Set(own + fixedCounts).sorted()
+        return Set(own + fixedCounts).ordered()
     }
 
     // MARK: integers
@@ -183,6 +183,6 @@ package struct FormBorders: Sendable {
             let power = Int64(1) << Int64(bits)
             candidates.formUnion([power - 1, power, -power - 1, -power])
         }
-        return candidates.filter { number in forms.contains { $0(number) != $0(number + 1) } }.sorted()
+        return candidates.filter { number in forms.contains { $0(number) != $0(number + 1) } }.ordered()
     }()
 }

@@ -26,7 +26,7 @@ extension StateMachine {
         let written = FormSurvey(self)
         let machine: StateMachine
         do throws(StateFormatError) {
-            let loader = StateLoader()
+            let loader = StateLoader(table: table.all)
             try loader.load(bytes.view)
             machine = try loader.finish()
         } catch {

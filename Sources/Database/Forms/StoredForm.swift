@@ -81,7 +81,7 @@ package struct FormCounts: Equatable, Sendable {
 
     /// What a run says of them, in one line.
     package var summary: String {
-        let rarest = wanted.filter { self[$0] > 0 }.sorted { (self[$0], $0.rawValue) < (self[$1], $1.rawValue) }.prefix(3)
+        let rarest = wanted.filter { self[$0] > 0 }.ordered { (self[$0], $0.rawValue) < (self[$1], $1.rawValue) }.prefix(3)
         var text = "\(wanted.count - missing.count) of \(wanted.count) stored forms read back"
         if !rarest.isEmpty { text += ", the rarest: " + rarest.map { "\($0) \(self[$0])" }.joined(separator: ", ") }
         if !missing.isEmpty { text += "; never: " + missing.map { "\($0)" }.joined(separator: ", ") }

@@ -28,8 +28,8 @@ package struct ArgumentSyntax: Equatable, Sendable {
     }
 
     // Parts that commands of several families have.
-    static let lifetime = "EX seconds:i | PX milliseconds:i | EXAT unix-time-seconds:t | PXAT unix-time-milliseconds:t"
-    static let scan = "cursor:i [MATCH pattern:p] [COUNT count:i]"
+    package static let lifetime = "EX seconds:i | PX milliseconds:i | EXAT unix-time-seconds:t | PXAT unix-time-milliseconds:t"
+    package static let scan = "cursor:i [MATCH pattern:p] [COUNT count:i]"
 
     /// The arguments as documentation shows them: `key [NX | XX] [EX seconds]`.
     package static func text(_ arguments: [ArgumentSyntax]) -> String { arguments.map(\.text).joined(separator: " ") }

@@ -6,7 +6,7 @@ import Base
 /// A subclass is `final`, changes itself in place and never knows its key, its deadline or its database. A collection
 /// without elements does not exist in the keyspace: the command that takes the last one deletes the key
 /// (`Execution.changed(_:at:)` does it). Streams alone stay (`staysEmpty`).
-package class CollectionValue {
+@usableFromInline package class CollectionValue {
     /// Bytes that the keyspace has counted for this value; kept by `Keyspace` alone.
     @exclusivity(unchecked) final var accountedBytes = 0
     /// The entry whose value this is; nil outside of the keyspace. Kept by `Keyspace` alone.

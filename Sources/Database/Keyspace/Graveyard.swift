@@ -2,7 +2,7 @@ import Base
 
 /// What was dropped as a whole (FLUSHALL, FLUSHDB, large collections) and is still to be freed, in bounded steps, so that no
 /// entry of the log stalls on it.
-final class Graveyard {
+package final class Graveyard {
     /// A flushed database's table.
     private struct Table {
         var directory: UnsafeMutablePointer<UInt64>
@@ -40,7 +40,7 @@ final class Graveyard {
     }
 
     /// Takes over a collection that was just removed.
-    func bury(_ collection: CollectionValue) {
+    package func bury(_ collection: CollectionValue) {
         if collection.elementsToFree < Graveyard.collectionCountMin { return }
         collections.append(collection)
     }

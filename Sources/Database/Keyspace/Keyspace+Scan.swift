@@ -12,7 +12,7 @@ extension Keyspace {
     /// Calls `body` with entries from position `cursor` on, in order of hash and key, until about `count` were seen.
     ///
     /// - Returns: the cursor to go on with, or 0 at the end.
-    func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
+    package func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
         if cursor >= Keyspace.positionEnd { return 0 }
         var position = cursor
         var seen = 0
@@ -84,7 +84,7 @@ extension Keyspace {
 
     /// One of the keys, chosen by `random`, that `isAlive` accepts; nil when there is none among many tries. Does not depend
     /// on the layout. Nearly even: a random position, then one of the keys that follow it.
-    func randomEntry(_ random: inout RandomGenerator, isAlive: (StoredKey) -> Bool) -> StoredKey? {
+    package func randomEntry(_ random: inout RandomGenerator, isAlive: (StoredKey) -> Bool) -> StoredKey? {
         if count == 0 { return nil }
         for _ in 0..<100 {
             var cursor = random.next() >> 16

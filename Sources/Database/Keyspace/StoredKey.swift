@@ -11,29 +11,30 @@ import Base
 ///
 /// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes
 /// entries, so that there is one place where open records are told of it first (`OpenRecords`).
-package struct StoredKey {
+@usableFromInline package struct StoredKey {
     /// The allocation.
-    let pointer: UnsafeMutableRawPointer
+    @usableFromInline let pointer: UnsafeMutableRawPointer
 
-    static let headerBytes = 24
-    static let deadlineBytes = 16
+    @inlinable static var headerBytes: Int { 24 }
+    @inlinable static var deadlineBytes: Int { 16 }
     /// Longest string that OBJECT ENCODING calls "embstr".
-    static let embeddedBytesMax = 44
+    package static let embeddedBytesMax = 44
 
     /// What an entry's flag bits say.
-    struct Flags: OptionSet {
-        let rawValue: UInt8
+    @usableFromInline package struct Flags: OptionSet, Sendable {
+        @usableFromInline package let rawValue: UInt8
+        @inlinable package init(rawValue: UInt8) { self.rawValue = rawValue }
         /// The entry has the deadline's 16 bytes.
-        static let hasDeadline = Flags(rawValue: 1)
+        @inlinable static var hasDeadline: Flags { Flags(rawValue: 1) }
         /// A string that is the decimal text of the Int64 at offset 16.
         static let integer = Flags(rawValue: 2)
         /// A string that OBJECT ENCODING calls "raw" however short it is.
-        static let raw = Flags(rawValue: 4)
+        package static let raw = Flags(rawValue: 4)
         /// A hash with deadlines on fields, which the keyspace has in their order.
-        static let fieldDeadlines = Flags(rawValue: 8)
+        @inlinable static var fieldDeadlines: Flags { Flags(rawValue: 8) }
     }
 
-    private var word: UInt32 {
+    @usableFromInline var word: UInt32 {
         get { pointer.load(as: UInt32.self) }
         nonmutating set { pointer.storeBytes(of: newValue, as: UInt32.self) }
     }
@@ -48,43 +49,43 @@ package struct StoredKey {
     }
 
     /// Whether the value is a string, without the cost of naming the other types.
-    @inline(__always)
+    @inlinable @inline(__always)
     package var isString: Bool { word & 0xF == 0 }
 
     /// Whether the value is of a type.
     @inline(__always)
-    func holds(_ type: ValueType) -> Bool { word & 0xF == UInt32(type.rawValue) }
+    package func holds(_ type: ValueType) -> Bool { word & 0xF == UInt32(type.rawValue) }
 
-    @inline(__always)
-    var flags: Flags {
+    @inlinable @inline(__always)
+    package var flags: Flags {
         get { Flags(rawValue: UInt8(truncatingIfNeeded: word >> 4) & 0xF) }
         nonmutating set { word = word & 0xFFFF_FF0F | UInt32(newValue.rawValue) << 4 }
     }
 
     /// When this node last looked at the key, in seconds, modulo 2^24. Not replicated.
-    var accessSeconds: UInt32 {
+    package var accessSeconds: UInt32 {
         get { word >> 8 }
         nonmutating set { word = word & 0xFF | newValue << 8 }
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     var keyCount: Int { Int(pointer.load(fromByteOffset: 4, as: UInt32.self)) }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     var hasDeadline: Bool { flags.contains(.hasDeadline) }
 
     @inline(__always)
     var hasFieldDeadlines: Bool { flags.contains(.fieldDeadlines) }
 
     /// Whether the key, or anything in it, has a deadline.
-    @inline(__always)
+    @inlinable @inline(__always)
     var mayExpire: Bool { !flags.isDisjoint(with: [.hasDeadline, .fieldDeadlines]) }
 
-    @inline(__always)
-    private var keyOffset: Int { hasDeadline ? StoredKey.headerBytes + StoredKey.deadlineBytes : StoredKey.headerBytes }
+    @inlinable @inline(__always)
+    var keyOffset: Int { hasDeadline ? StoredKey.headerBytes + StoredKey.deadlineBytes : StoredKey.headerBytes }
 
     /// The key.
-    @inline(__always)
+    @inlinable @inline(__always)
     package var key: ByteView { ByteView(start: UnsafeRawPointer(pointer) + keyOffset, count: keyCount) }
 
     /// The count of changes at which this key last changed.
@@ -130,7 +131,7 @@ package struct StoredKey {
         nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: 16, as: Int64.self) }
     }
 
-    var lengthField: Int {
+    package var lengthField: Int {
         get { Int(pointer.load(fromByteOffset: 16, as: UInt32.self)) }
         nonmutating set { pointer.storeBytes(of: UInt32(newValue), toByteOffset: 16, as: UInt32.self) }
     }
@@ -202,7 +203,7 @@ package struct StoredKey {
     }
 
     /// Number of elements of an entry that holds a collection, which need not be opened for it.
-    var elementCount: Int {
+    package var elementCount: Int {
         check(!isString, "only a collection has elements")
         guard let page = barePage else {
             return Unmanaged<CollectionValue>.fromOpaque(collectionField)._withUnsafeGuaranteedRef { $0.count }
@@ -227,7 +228,7 @@ package struct StoredKey {
     }
 
     /// Bytes of the allocation as asked for.
-    var byteCount: Int {
+    package var byteCount: Int {
         let fixed = keyOffset + keyCount
         return isString && !flags.contains(.integer) ? fixed + capacityField : fixed
     }
@@ -256,7 +257,7 @@ package struct StoredKey {
     /// What the allocator really takes for `count` bytes (a word of its own, steps of 16): for the account of memory, and to
     /// use all of it.
     @inline(__always)
-    static func allocatedBytes(_ count: Int) -> Int { max(32, (count + 8 + 15) & ~15) }
+    package static func allocatedBytes(_ count: Int) -> Int { max(32, (count + 8 + 15) & ~15) }
 
     /// The smallest capacity for a string of `count` bytes that wastes nothing of the allocation.
     @inline(__always)

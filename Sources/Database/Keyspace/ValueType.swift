@@ -1,7 +1,7 @@
 import Base
 
 /// The type of a value, as TYPE names it. Raw values are part of the state's formats and never change.
-package enum ValueType: UInt8, Sendable, CaseIterable {
+@usableFromInline package enum ValueType: UInt8, Sendable, CaseIterable {
     case string = 0
     case list = 1
     case set = 2

@@ -1,10 +1,10 @@
 import Base
 
 /// Which keyspace events are published, and on which channels: what `notify-keyspace-events` says. Raw values are part of stored states.
-package struct KeyspaceEventKinds: OptionSet, Sendable {
-    package let rawValue: UInt32
+@usableFromInline package struct KeyspaceEventKinds: OptionSet, Sendable {
+    @usableFromInline package let rawValue: UInt32
 
-    package init(rawValue: UInt32) { self.rawValue = rawValue }
+    @inlinable package init(rawValue: UInt32) { self.rawValue = rawValue }
 
     /// Events are published on the channel of the key: `__keyspace@0__:key`.
     static let byKey = KeyspaceEventKinds(rawValue: 1 << 0)
@@ -12,22 +12,22 @@ package struct KeyspaceEventKinds: OptionSet, Sendable {
     static let byEvent = KeyspaceEventKinds(rawValue: 1 << 1)
 
     /// What happens to keys of any type: `del`, `expire`, `rename_from`.
-    static let generic = KeyspaceEventKinds(rawValue: 1 << 2)
-    static let string = KeyspaceEventKinds(rawValue: 1 << 3)
-    static let list = KeyspaceEventKinds(rawValue: 1 << 4)
-    static let set = KeyspaceEventKinds(rawValue: 1 << 5)
-    static let hash = KeyspaceEventKinds(rawValue: 1 << 6)
-    static let sortedSet = KeyspaceEventKinds(rawValue: 1 << 7)
+    @inlinable package static var generic: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 2) }
+    @inlinable package static var string: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 3) }
+    @inlinable package static var list: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 4) }
+    @inlinable package static var set: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 5) }
+    @inlinable package static var hash: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 6) }
+    @inlinable package static var sortedSet: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 7) }
     static let expired = KeyspaceEventKinds(rawValue: 1 << 8)
     /// Never published: nothing is evicted.
     static let evicted = KeyspaceEventKinds(rawValue: 1 << 9)
-    static let stream = KeyspaceEventKinds(rawValue: 1 << 10)
+    @inlinable package static var stream: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 10) }
     /// Keys that were read and are not there.
-    static let missed = KeyspaceEventKinds(rawValue: 1 << 11)
+    @inlinable package static var missed: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 11) }
     /// Never published: there are no modules.
     static let module = KeyspaceEventKinds(rawValue: 1 << 12)
     /// Keys that were not there before.
-    static let new = KeyspaceEventKinds(rawValue: 1 << 13)
+    @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }
 
     /// What `A` stands for.
     static let all: KeyspaceEventKinds = [

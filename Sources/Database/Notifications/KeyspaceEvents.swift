@@ -2,7 +2,7 @@ import Base
 
 /// Keyspace events of the command at work, in the order in which they happened. They are published when it ends, as a body may still have
 /// values open.
-package final class KeyspaceEvents {
+@usableFromInline package final class KeyspaceEvents {
     struct Event {
         var database: Int
         var name: StaticString
@@ -14,7 +14,7 @@ package final class KeyspaceEvents {
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
-    func append(_ name: StaticString, _ key: ByteView, _ database: Int) {
+    @usableFromInline func append(_ name: StaticString, _ key: ByteView, _ database: Int) {
         let start = keys.count
         keys.append(key)
         list.append(Event(database: database, name: name, key: start..<keys.count))
@@ -36,13 +36,13 @@ package final class KeyspaceEvents {
 // common is noted where it is done: `new` where a key is set that was not there, `del` where one is deleted or left empty, `expired`.
 extension Execution {
     /// Notes an event, if anybody wants events of its kind.
-    @inline(__always)
-    func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView) {
-        if notified.contains(kind) { events.append(event, key, database) }
+    @inlinable @inline(__always)
+    package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView) {
+        if notified.rawValue & kind.rawValue == kind.rawValue { events.append(event, key, database) }
     }
 
     /// As `notify(_:_:_:)`, in another database.
-    func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView, in keyspace: Keyspace) {
+    package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView, in keyspace: Keyspace) {
         guard notified.contains(kind), let number = databases.firstIndex(where: { $0 === keyspace }) else { return }
         events.append(event, key, number)
     }

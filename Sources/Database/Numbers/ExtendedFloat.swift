@@ -37,7 +37,7 @@ package struct ExtendedFloat: Equatable, Sendable {
     }
 
     /// The value of a finite double, exactly.
-    init(_ value: Double) {
+    package init(_ value: Double) {
         check(value.isFinite, "only a finite number has a value")
         let isNormal = value.exponentBitPattern > 0
         let significand = value.significandBitPattern | (isNormal ? 1 << 52 : 0)

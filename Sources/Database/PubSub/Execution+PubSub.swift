@@ -5,13 +5,13 @@ import RESP
 // node's own clients, in the order of the log.
 extension Execution {
     /// Subscriptions that one client may have.
-    static let subscriptionsOfClientMax = 100_000
+    package static let subscriptionsOfClientMax = 100_000
     /// Subscriptions of all clients of the cluster.
-    static let subscriptionsMax = 1_000_000
+    package static let subscriptionsMax = 1_000_000
     /// Bytes of the names of all of them.
-    static let subscriptionBytesMax = 256 << 20
+    package static let subscriptionBytesMax = 256 << 20
     /// Bytes of a channel's name or a pattern that is listened to.
-    static let topicBytesMax = 4096
+    package static let topicBytesMax = 4096
 
     /// Sends a message to whoever listens to a channel, by its name or with a pattern, and keeps it for those who come back. May be called by whatever is carried out in the log, in
     /// the middle of a command too: it looks at no key and uses no scratch buffer.
@@ -19,7 +19,7 @@ extension Execution {
     /// - Parameter isEvent: it tells of a changed key.
     /// - Returns: subscriptions that it reaches in the whole cluster.
     @discardableResult
-    func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
+    package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read publishes nothing")
         let receivers = subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // There are as many events as changes: they are kept where anybody listens, or may come back to it.
@@ -57,12 +57,12 @@ extension Execution {
     }
 
     /// Those who listen to a topic, without the clients of nodes that are not heard of.
-    func receiverCount(_ topic: Topic) -> Int {
+    package func receiverCount(_ topic: Topic) -> Int {
         waiters.absent.reduce(topic.listeners.count) { $0 - topic.count(of: $1) }
     }
 
     /// Lets a client listen; false where it does already.
-    func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
+    package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !subscriptions.add(kind, name, client) { return false }
         if listenerNames.name(of: client) == nil {
             setRecord(.subscription, subscriptionKey(kind, name, client), .empty)
@@ -74,7 +74,7 @@ extension Execution {
 
     /// Lets a client listen no more; false where it does not.
     @discardableResult
-    func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
+    package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !subscriptions.remove(kind, name, client) { return false }
         let removed = removeRecord(.subscription, subscriptionKey(kind, name, client))
         check(removed, "a subscription has its record")

@@ -3,7 +3,7 @@ import Base
 /// Who listens to what, in the whole cluster: the index of the system records of kind `subscription`.
 ///
 /// Nothing that can be seen follows the order of its dictionaries, which differs from process to process.
-struct SubscriptionIndex {
+package struct SubscriptionIndex {
     /// What one client listens to.
     private struct Listening {
         /// By their numbers.
@@ -21,18 +21,18 @@ struct SubscriptionIndex {
     /// Patterns in order of their bytes: every published message is held against all of them.
     private(set) var patterns: [Topic] = []
     /// Topics by kind.
-    private(set) var topicCounts = ListeningCounts()
+    package private(set) var topicCounts = ListeningCounts()
     /// Subscriptions of all clients.
-    private(set) var count = 0
+    package private(set) var count = 0
     /// Bytes of their names.
-    private(set) var byteCount = 0
+    package private(set) var byteCount = 0
 
     init(seed: UInt64) { self.seed = seed }
 
     private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
 
     /// A channel or pattern that somebody listens to.
-    func find(_ kind: TopicKind, _ name: ByteView) -> Topic? {
+    package func find(_ kind: TopicKind, _ name: ByteView) -> Topic? {
         if topics.isEmpty { return nil }
         var topic = topics[hash(kind, name)]
         while let found = topic {
@@ -43,7 +43,7 @@ struct SubscriptionIndex {
     }
 
     /// How much a client listens to.
-    func counts(of client: ClientReference) -> ListeningCounts { clients[client]?.counts ?? ListeningCounts() }
+    package func counts(of client: ClientReference) -> ListeningCounts { clients[client]?.counts ?? ListeningCounts() }
 
     /// False where the client listens to it already.
     mutating func add(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
@@ -110,13 +110,13 @@ struct SubscriptionIndex {
     }
 
     /// What a client listens to, of one kind, in order of the names.
-    func names(of client: ClientReference, _ kind: TopicKind) -> [[UInt8]] {
+    package func names(of client: ClientReference, _ kind: TopicKind) -> [[UInt8]] {
         guard let listening = clients[client], listening.counts[kind] > 0 else { return [] }
         return sorted(listening.topics.values.filter { $0.kind == kind }.map(\.name))
     }
 
     /// All topics of a kind that a pattern matches, in order of the names.
-    func names(_ kind: TopicKind, matching pattern: ByteView?) -> [[UInt8]] {
+    package func names(_ kind: TopicKind, matching pattern: ByteView?) -> [[UInt8]] {
         var names: [[UInt8]] = []
         for first in topics.values {
             var topic: Topic? = first
@@ -131,7 +131,7 @@ struct SubscriptionIndex {
     }
 
     private func sorted(_ names: [[UInt8]]) -> [[UInt8]] {
-        names.sorted { a, b in a.withView { a in b.withView { a.compare($0) } } < 0 }
+        names.ordered { a, b in a.withView { a in b.withView { a.compare($0) } } < 0 }
     }
 
     /// Whether a client of a node listens to anything.
@@ -139,7 +139,7 @@ struct SubscriptionIndex {
 
     /// The clients of a node's runs before one, ascending.
     func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
-        clients.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.sorted()
+        clients.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
     }
 }
 

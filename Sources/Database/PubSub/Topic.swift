@@ -11,7 +11,7 @@ package enum TopicKind: UInt8, CaseIterable, Sendable {
 }
 
 /// A channel or pattern that somebody listens to.
-final class Topic {
+package final class Topic {
     let kind: TopicKind
     let name: [UInt8]
     let hash: UInt64
@@ -39,7 +39,7 @@ final class Topic {
         return low
     }
 
-    func has(_ client: ClientReference) -> Bool {
+    package func has(_ client: ClientReference) -> Bool {
         let place = place(of: client)
         return place < listeners.count && listeners[place] == client
     }

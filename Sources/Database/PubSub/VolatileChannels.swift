@@ -3,7 +3,7 @@ import Base
 /// Channels whose messages are not worth an entry of the log (`volatile-channels`): a node hands them to its own subscribers and to the other nodes, as Redis
 /// does, and whoever is not there misses them. Which ones is replicated; within transactions they go through the log all the same.
 extension Execution {
-    static let volatileChannelsParameter: StaticString = "volatile-channels"
+    package static let volatileChannelsParameter: StaticString = "volatile-channels"
     static let volatilePatternsMax = 64
     static let volatileBytesMax = 4096
 
@@ -16,7 +16,7 @@ extension Execution {
     }
 
     /// Sets the patterns, which stand between blanks; an error where there are too many.
-    func setVolatileChannels(_ text: ByteView) -> String? {
+    package func setVolatileChannels(_ text: ByteView) -> String? {
         let patterns = Execution.patterns(text)
         if !Execution.accepts(volatileChannels: text) {
             return

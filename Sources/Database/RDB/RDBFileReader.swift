@@ -242,7 +242,7 @@ package struct RDBFileReader {
     /// The name of a module's type: nine characters of six bits each, above ten bits of a version.
     package static func moduleName(_ id: UInt64) -> String {
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")
-        return String((0..<9).map { letters[Int(id >> UInt64(58 - 6 * $0) & 0x3F)] })
+        return String(stride(from: 58, through: 10, by: -6).map { (shift: UInt64) in letters[Int(id >> shift & 0x3F)] })
     }
 
     /// The name of the module whose value `value` is; nil where it is not one.

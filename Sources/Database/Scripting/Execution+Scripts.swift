@@ -7,7 +7,7 @@ import RESP
 ///     UInt8 1 for SCRIPT LOAD, 0 for EVAL | UInt64 sequence | the source
 ///
 /// What EVAL brought is forgotten when `evaluatedMax` newer ones came that way, or when the room is needed; what was loaded stays.
-struct ScriptShelf {
+package struct ScriptShelf {
     static let evaluatedMax = 500
     /// Of all sources.
     static let bytesMax = 64 << 20
@@ -21,8 +21,8 @@ struct ScriptShelf {
     /// Of those that were loaded.
     private(set) var loadedByteCount = 0
     /// Libraries of functions and the bytes of their sources.
-    private(set) var libraryCount = 0
-    private(set) var libraryByteCount = 0
+    package private(set) var libraryCount = 0
+    package private(set) var libraryByteCount = 0
 
     mutating func add(_ sequence: UInt64, _ hash: [UInt8], bytes: Int, isLoaded: Bool) {
         count += 1
@@ -44,12 +44,12 @@ struct ScriptShelf {
             "only what was kept is forgotten")
     }
 
-    mutating func libraryCame(bytes: Int) {
+    package mutating func libraryCame(bytes: Int) {
         libraryCount += 1
         libraryByteCount += bytes
     }
 
-    mutating func libraryWent(bytes: Int) {
+    package mutating func libraryWent(bytes: Int) {
         libraryCount -= 1
         libraryByteCount -= bytes
         check(libraryCount >= 0 && libraryByteCount >= 0, "only a library that was kept is forgotten")
@@ -66,16 +66,16 @@ struct ScriptShelf {
 
 extension Execution {
     /// Whether the command at work was called by a script.
-    var isInScript: Bool { scriptEngine?.host.isRunning ?? false }
+    package var isInScript: Bool { scriptRunner?.callsCommands ?? false }
 
     /// The source of a script that is kept.
-    func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptShelf.headBytes) }
+    package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptShelf.headBytes) }
 
     /// Whether a command names a script or a function that is not there.
     func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
         switch command.fullName {
         case "evalsha", "evalsha_ro": SHA1.hash(digits: words[1]).flatMap(script) == nil
-        case "fcall", "fcall_ro": ScriptingCommands.engine(of: self).function(words[1]) == nil
+        case "fcall", "fcall_ro": runnerForWork().flags(ofFunction: words[1]) == nil
         default: false
         }
     }
@@ -85,7 +85,7 @@ extension Execution {
     private func scriptKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "s")] + hash }
 
     /// Keeps a script; returns what speaks against it.
-    func keepScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
+    package func keepScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
         let known = scriptRecord(hash)
         if let known, !isLoaded || known[0] == 1 { return nil }
         // What EVAL brought gives way below.
@@ -113,16 +113,16 @@ extension Execution {
         guard let known = scriptRecord(hash) else { return check(false, "what is forgotten was kept") }
         scripts.removed(bytes: known.count - ScriptShelf.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
-        scriptEngine?.forget(hash)
+        scriptRunner?.forget(hash)
     }
 
     /// Forgets all scripts.
-    func forgetScripts() {
+    package func forgetScripts() {
         var all: [[UInt8]] = []
         forEachRecord(.script) { key, _, _ in
             if key[0] == UInt8(ascii: "s") { all.append(key.dropFirst(1).array) }
         }
-        all.sort { $0.lexicographicallyPrecedes($1) }
+        all = all.ordered { $0.lexicographicallyPrecedes($1) }
         for hash in all { forgetScript(hash) }
         scripts.dropAll()
     }
@@ -139,7 +139,7 @@ extension Execution {
                     value[0] == 1
                 ))
         }
-        found.sort { $0.sequence < $1.sequence }
+        found = found.ordered { $0.sequence < $1.sequence }
         for one in found { scripts.add(one.sequence, one.hash, bytes: one.bytes, isLoaded: one.isLoaded) }
     }
 }

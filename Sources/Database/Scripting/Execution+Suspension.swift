@@ -1,7 +1,7 @@
 import Base
 
 /// What a script may take. The same on every node: with other limits, another run would end.
-struct ScriptLimits: Equatable {
+package struct ScriptLimits: Equatable {
     /// Parameters of the cluster, with their smallest and largest values.
     static let parameters: [(name: StaticString, path: @Sendable (inout ScriptLimits, Int?) -> Int, range: ClosedRange<Int64>)] =
         [
@@ -10,8 +10,8 @@ struct ScriptLimits: Equatable {
         ]
 
     /// What a state has that records nothing else.
-    var instructions = 20_000_000
-    var bytes = 256 << 20
+    package var instructions = 20_000_000
+    package var bytes = 256 << 20
 
     /// Version 3 begins. Scripts can be killed from now on, and one that is stopped halfway leaves its writes: the limit becomes a last resort.
     mutating func raiseDefault() {
@@ -28,21 +28,22 @@ struct ScriptLimits: Equatable {
 // may run a script looks at `isSuspended` behind it, and leaves what is still to be done as a continuation.
 extension Execution {
     /// Has something done when the suspended script is over, behind what was said before.
-    func whenOver(_ rest: @escaping () -> Void) {
+    package func whenOver(_ rest: @escaping () -> Void) {
         check(isSuspended, "only behind a suspended script something is left to be done")
         continuations.append(rest)
     }
 
     /// Does the rest of a command now, or in the next slice where compiling has used this one up. It is then suspended with no script at work.
-    func withinSlice(_ rest: @escaping () -> Void) {
+    package func withinSlice(_ rest: @escaping () -> Void) {
         if scriptSlice > 0 { return rest() }
         isSuspended = true
         whenOver(rest)
     }
 
     /// Takes a step for each element, over as many slices as that needs, and then does the rest.
-    func inSlices<Element>(_ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void)
-    {
+    package func inSlices<Element>(
+        _ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void
+    ) {
         var left = elements
         while scriptSlice > 0, let next = left.popFirst() { step(next) }
         withinSlice(left.isEmpty ? rest : { [unowned self, left] in inSlices(left, step, then: rest) })
@@ -52,18 +53,18 @@ extension Execution {
     ///
     /// - Parameter willReply: called before the script replies, if it is over.
     func goOn(_ willReply: () -> Void) {
-        guard isSuspended, let scriptEngine else { return check(false, "what goes on was suspended") }
+        guard isSuspended, let scriptRunner else { return check(false, "what goes on was suspended") }
         isSuspended = false
         scriptMeter.willWork?()
-        if scriptEngine.isAtWork { scriptEngine.goOn(self, willReply) } else { willReply() }
+        if scriptRunner.isAtWork { scriptRunner.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
     }
 
     /// Ends the suspended script with an error, and goes on with all that follows it.
     func endSuspended(_ willReply: () -> Void) {
-        guard isSuspended, let scriptEngine else { return check(false, "what is ended was suspended") }
+        guard isSuspended, let scriptRunner else { return check(false, "what is ended was suspended") }
         isSuspended = false
-        scriptEngine.endForUser(self, willReply)
+        scriptRunner.endForUser(self, willReply)
         carryOutRest()
     }
 
@@ -79,7 +80,7 @@ extension Execution {
     /// Drops the suspended script with all that would follow it: nothing may be asked of the state any more.
     func dropSuspended() {
         if !isSuspended { return }
-        if let scriptEngine, scriptEngine.isAtWork { scriptEngine.drop() }
+        if let scriptRunner, scriptRunner.isAtWork { scriptRunner.drop() }
         continuations.removeAll()
         isSuspended = false
     }

@@ -3,7 +3,7 @@ import Base
 /// SHA-1 (FIPS 180-4), the name that Redis gives to a script. Not for anything that somebody may want to forge.
 package enum SHA1 {
     /// Bytes of a hash.
-    static let byteCount = 20
+    package static let byteCount = 20
 
     /// The hash of some bytes.
     package static func hash(_ bytes: ByteView) -> [UInt8] {
@@ -64,7 +64,7 @@ package enum SHA1 {
     }
 
     /// The hash that hexadecimal digits of either case say; nil where they say none.
-    static func hash(digits: ByteView) -> [UInt8]? {
+    package static func hash(digits: ByteView) -> [UInt8]? {
         if digits.count != byteCount * 2 { return nil }
         var hash: [UInt8] = []
         for index in 0..<digits.count {

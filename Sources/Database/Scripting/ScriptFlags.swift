@@ -1,21 +1,22 @@
 import Base
 
 /// What a script or a function says of itself.
-struct ScriptFlags: OptionSet {
-    let rawValue: UInt8
+package struct ScriptFlags: OptionSet {
+    package let rawValue: UInt8
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// Nothing in it may write.
-    static let noWrites = ScriptFlags(rawValue: 1)
+    package static let noWrites = ScriptFlags(rawValue: 1)
     /// It is taken while disks are short of room.
     static let allowOOM = ScriptFlags(rawValue: 2)
 
     /// The names, in the order in which FUNCTION LIST has them. Those about stale data and slots mean nothing here: no node serves
     /// stale data, and each has all slots.
-    static let names: [(flag: ScriptFlags, name: String)] = [
+    package static let names: [(flag: ScriptFlags, name: String)] = [
         (.noWrites, "no-writes"), (.allowOOM, "allow-oom"), (ScriptFlags(rawValue: 4), "allow-stale"),
         (ScriptFlags(rawValue: 8), "no-cluster"), (ScriptFlags(rawValue: 16), "allow-cross-slot-keys"),
     ]
 
     /// The flag of a name; nil where there is none.
-    static func named(_ name: String) -> ScriptFlags? { names.first { $0.name == name }?.flag }
+    package static func named(_ name: String) -> ScriptFlags? { names.first { $0.name == name }?.flag }
 }

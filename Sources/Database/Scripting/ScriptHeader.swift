@@ -2,15 +2,17 @@ import Base
 import RESP
 
 /// The first line of a script, where it says what it is: `#!lua flags=no-writes`, or `#!lua name=library`.
-struct ScriptHeader {
+package struct ScriptHeader {
     /// Bytes of the line without its end, which stays, so that the other lines keep their numbers; 0 where there is none.
-    var byteCount = 0
-    var flags: ScriptFlags = []
+    package var byteCount = 0
+    package var flags: ScriptFlags = []
     /// Of a library of functions.
-    var name: [UInt8] = []
+    package var name: [UInt8] = []
+
+    package init() {}
 
     /// Reads the line of a script for EVAL; returns what is wrong with it.
-    static func read(_ source: ByteView, into header: inout ScriptHeader) -> String? {
+    package static func read(_ source: ByteView, into header: inout ScriptHeader) -> String? {
         if !isThere(source) { return nil }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid script shebang" }
         header.byteCount = end
@@ -27,7 +29,7 @@ struct ScriptHeader {
     }
 
     /// Reads the line of a library for FUNCTION LOAD; returns what is wrong with it.
-    static func readLibrary(_ source: ByteView, into header: inout ScriptHeader) -> String? {
+    package static func readLibrary(_ source: ByteView, into header: inout ScriptHeader) -> String? {
         if !isThere(source) { return "ERR Missing library metadata" }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid library metadata" }
         header.byteCount = end
@@ -53,7 +55,7 @@ struct ScriptHeader {
     }
 
     /// Whether a library or function may be called so.
-    static func isName(_ name: [UInt8]) -> Bool {
+    package static func isName(_ name: [UInt8]) -> Bool {
         !name.isEmpty
             && name.allSatisfy {
                 switch $0 {

@@ -5,7 +5,7 @@ import RESP
 ///
 /// After each stretch of instructions the script stops until an order comes, which stands in the log behind the script's own entry. So no node
 /// goes beyond what the log has allowed, and all end it at the same instruction. Before version 3 of the cluster scripts go on up to their limit.
-struct ScriptOrders {
+package struct ScriptOrders {
     enum Order {
         /// The script may take so many stretches from its beginning on.
         case goOn(UInt64)
@@ -13,7 +13,7 @@ struct ScriptOrders {
     }
 
     /// What follows from the orders that were heard.
-    enum Outcome {
+    package enum Outcome {
         case goesOn, ends, waits
     }
 
@@ -24,9 +24,9 @@ struct ScriptOrders {
     /// How many stretches it may take.
     private(set) var stretches: UInt64 = 1
     /// Instructions that it may take: all where it gets no orders.
-    private(set) var allowed = Int.max
+    package private(set) var allowed = Int.max
     /// Whether it stands at the end of them.
-    var isAwaited = false
+    package var isAwaited = false
     /// The scripts that were ended last. The node's own.
     private(set) var ended: [StateMachine.ScriptInLog] = []
     private static let endedMax = 16
@@ -41,7 +41,7 @@ struct ScriptOrders {
         if !heard.isEmpty { heard.removeAll() }
     }
 
-    mutating func scriptBegins(_ version: ClusterVersion) {
+    package mutating func scriptBegins(_ version: ClusterVersion) {
         script += 1
         stretches = 1
         allowed = version >= .third ? stretch ?? .max : .max
@@ -64,7 +64,7 @@ struct ScriptOrders {
     mutating func hear(_ order: Order, to script: UInt64) { heard.append((script, order)) }
 
     /// Follows what was heard, up to where the script at work knows what to do. One that has written is not ended.
-    mutating func follow(used: Int, hasWritten: Bool, entry: LogIndex) -> Outcome {
+    package mutating func follow(used: Int, hasWritten: Bool, entry: LogIndex) -> Outcome {
         check(isAwaited, "who stands at the end of a stretch looks for orders")
         while let (number, order) = heard.first, number <= script {
             heard.removeFirst()
@@ -120,16 +120,16 @@ extension StateMachine {
     package var scriptTakesOrders: Bool { execution.scriptOrders.allowed < .max }
 
     /// Whether the suspended script has carried out a command that may write.
-    package var scriptHasWritten: Bool { execution.scriptEngine?.host.hasWritten ?? false }
+    package var scriptHasWritten: Bool { execution.scriptRunner?.hasWritten ?? false }
 
     /// How many stretches the script at work should be allowed, so that it need not stand still; nil when there is time.
     package var stretchesWanted: UInt64? {
         let orders = execution.scriptOrders
-        guard scriptInLog != nil, let stretch = orders.stretch, let engine = execution.scriptEngine?.engine,
-            orders.allowed < engine.limits.instructionsMax, engine.instructionsUsed > orders.allowed - stretch / 2
+        guard scriptInLog != nil, let stretch = orders.stretch, let instructions = execution.scriptRunner?.instructions,
+            orders.allowed < instructions.limit, instructions.used > orders.allowed - stretch / 2
         else { return nil }
         // One instruction may take several of them.
-        return max(orders.stretches + 1, UInt64(engine.instructionsUsed / stretch) + 2)
+        return max(orders.stretches + 1, UInt64(instructions.used / stretch) + 2)
     }
 
     /// The last entry that was looked at for orders to the one at work.

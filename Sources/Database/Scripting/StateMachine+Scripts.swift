@@ -47,9 +47,9 @@ extension StateMachine {
         switch command.fullName {
         case "evalsha":
             if word.count != SHA1.byteCount * 2 { return nil }
-            if let script = execution.scriptEngine?.calledBefore(word) { return script.header.flags }
+            if let flags = execution.scriptRunner?.flags(ofCalled: word) { return flags }
             return SHA1.hash(digits: word).flatMap { execution.script($0) }.map(flags)
-        case "fcall": return ScriptingCommands.engine(of: execution).function(word)?.flags
+        case "fcall": return execution.runnerForWork().flags(ofFunction: word)
         default: return flags(of: word)
         }
     }
@@ -64,30 +64,29 @@ extension StateMachine {
         guard clusterVersion >= .third, arguments.count == 2 else { return }
         let (source, nobody) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
         let hash = SHA1.hash(source)
-        if ScriptingCommands.engine(of: execution).script(hash, source, nobody) == nil { return }
+        if !execution.runnerForWork().compiles(hash, source, nobody) { return }
         _ = execution.keepScript(hash, source, isLoaded: false)
         execution.withinSlice {}
     }
 
     /// Says whom scripts on the way of reads ask for what only their node knows.
-    package func letScriptsAsk(_ node: any ScriptNode) { ScriptingCommands.engine(of: execution).host.node = node }
+    package func letScriptsAsk(_ node: any ScriptNode) { execution.runnerForWork().letScriptsAsk(node) }
 
     /// Loads the libraries of a state that was read. That can't pause, so a node does it before it may lead.
     package func loadLibraries() {
-        if execution.scripts.libraryCount > 0 { _ = ScriptingCommands.engine(of: execution).loadedLibraries() }
+        if execution.scripts.libraryCount > 0 { _ = execution.runnerForWork().loadFunctions() }
     }
 
     /// Whether a script is suspended, and not just a command that has compiled something.
-    package var isScriptSuspended: Bool { isSuspended && execution.scriptEngine?.isAtWork == true }
+    package var isScriptSuspended: Bool { isSuspended && execution.scriptRunner?.isAtWork == true }
 
     /// What INFO tells of scripts and functions.
     package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
         let shelf = execution.scripts
-        let libraries = shelf.libraryCount == 0 ? [] : ScriptingCommands.engine(of: execution).loadedLibraries()
+        let functions = shelf.libraryCount == 0 ? 0 : execution.runnerForWork().loadFunctions()
         return (
-            shelf.count, shelf.byteCount + shelf.libraryByteCount, execution.scriptEngine?.engine.bytesUsed ?? 0,
-            shelf.libraryCount,
-            libraries.reduce(0) { $0 + $1.functions.count }
+            shelf.count, shelf.byteCount + shelf.libraryByteCount, execution.scriptRunner?.bytesUsed ?? 0,
+            shelf.libraryCount, functions
         )
     }
 }

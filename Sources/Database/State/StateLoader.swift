@@ -48,7 +48,7 @@ package final class StateLoader {
     /// - Parameters:
     ///   - checksDigest: false for tests alone, which feed it what no machine has recorded.
     ///   - keeps: false to read a state without putting it together.
-    package init(table: CommandTable = .standard, checksDigest: Bool = true, keeps: Bool = true) {
+    package init(table: CommandTable, checksDigest: Bool = true, keeps: Bool = true) {
         self.table = table
         self.checksDigest = checksDigest
         self.keeps = keeps

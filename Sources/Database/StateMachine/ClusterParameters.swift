@@ -2,27 +2,27 @@ import Base
 import RESP
 
 /// The replicated parameters: those of CONFIG SET that change what commands answer. A new one is a line in `all`.
-struct ClusterParameter: Sendable {
+package struct ClusterParameter: Sendable {
     /// What they set.
-    struct Values {
-        var collections = CollectionLimits()
-        var history = HistoryLimits()
-        var scripts = ScriptLimits()
-        var notified: KeyspaceEventKinds = []
-        var access = AccessParameters()
+    package struct Values {
+        package var collections = CollectionLimits()
+        package var history = HistoryLimits()
+        package var scripts = ScriptLimits()
+        package var notified: KeyspaceEventKinds = []
+        package var access = AccessParameters()
     }
 
     /// Its name in Redis's configuration, or its own.
-    let name: StaticString
-    let range: ClosedRange<Int64>
+    package let name: StaticString
+    package let range: ClosedRange<Int64>
     /// Whether it is in every recorded state. What came later is left out where it has its first value: states from before have the same digest.
     var isAlwaysRecorded = false
     /// What its values 0, 1, … are called; empty for a number.
     var words: [StaticString] = []
     /// The cluster's from which on it is there.
-    var version = ClusterVersion.first
+    package var version = ClusterVersion.first
     /// Sets the value where there is one, and returns what it is.
-    let path: @Sendable (inout Values, Int?) -> Int
+    package let path: @Sendable (inout Values, Int?) -> Int
 
     /// In the order in which they are recorded.
     static let all: [ClusterParameter] =
@@ -49,7 +49,7 @@ struct ClusterParameter: Sendable {
     private static let later = [notification] + AccessParameters.parameters
 
     /// The one that is a number only where it is recorded.
-    static let notification = ClusterParameter(
+    package static let notification = ClusterParameter(
         name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue)
     ) { values, value in
         if let value { values.notified = KeyspaceEventKinds(rawValue: UInt32(value)) }
@@ -71,17 +71,17 @@ struct ClusterParameter: Sendable {
     }
 
     /// The value that a text stands for.
-    func value(_ text: ByteView) -> Int64? {
+    package func value(_ text: ByteView) -> Int64? {
         words.isEmpty ? parseInteger(text) : words.firstIndex { text.equalsIgnoringCase($0) }.map { Int64($0) }
     }
 
     func text(_ value: Int) -> String { words.isEmpty ? String(value) : words[value].description }
 
-    static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
+    package static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
 }
 
 extension Execution {
-    var parameters: ClusterParameter.Values {
+    package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters)
     }

@@ -56,7 +56,7 @@ extension StateMachine {
 
 extension Keyspace {
     /// The digest of all keys, whatever their order.
-    func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
+    package func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
         var sum = Digest()
         let number = ByteBuffer(capacity: 32)
         forEachSubtable { subtable in
@@ -76,7 +76,7 @@ extension Keyspace {
     }
 
     /// The digest of a value. A string's does not depend on how it is encoded.
-    func content(_ entry: StoredKey, _ number: ByteBuffer) -> Digest {
+    package func content(_ entry: StoredKey, _ number: ByteBuffer) -> Digest {
         if !entry.isString { return entry.collection.digest(seed: seed) }
         guard let integer = entry.integer else { return Digest(entry.bytes, seed: seed) }
         number.removeAll()

@@ -37,14 +37,14 @@ extension StateMachine {
 
     /// What is suspended: the name of the function, or the hash of the script, and the words of the command in the log that runs it.
     package var scriptAtWork: (name: [UInt8], isFunction: Bool, words: [[UInt8]])? {
-        guard isSuspended, let engine = execution.scriptEngine, let name = engine.nameAtWork else { return nil }
+        guard isSuspended, let engine = execution.scriptRunner, let name = engine.nameAtWork else { return nil }
         if execution.isRead { return (name, engine.isFunctionAtWork, []) }
         let words = execution.arguments
         return (name, engine.isFunctionAtWork, (0..<words.count).map { words[$0].array })
     }
 
     /// How many scripts and functions this node has run.
-    package var scriptsBegun: UInt64 { execution.scriptEngine?.runCount ?? 0 }
+    package var scriptsBegun: UInt64 { execution.scriptRunner?.runCount ?? 0 }
 
     /// The client of the suspended transaction is gone, and nobody answers for its node any more.
     package func forgetHost() { host = nil }

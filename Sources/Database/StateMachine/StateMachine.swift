@@ -91,7 +91,7 @@ package final class StateMachine {
     /// - Parameters:
     ///   - seed: of the hashes; the same on all nodes of the cluster, and secret.
     ///   - version: where the log begins: `first` wherever there is one.
-    package init(seed: UInt64, table: CommandTable = .standard, version: ClusterVersion = .newest) {
+    package init(seed: UInt64, table: CommandTable, version: ClusterVersion = .newest) {
         self.seed = seed
         self.table = table
         execution = Execution(seed: seed, table: table)

@@ -4,30 +4,30 @@ import Base
 ///
 /// So the order depends on the members and the seed alone, a cursor names a place in the order of hashes and stays good
 /// whatever grows or shrinks, on any node, and an entry picked by a random rank is picked fairly.
-struct ByteStringTable {
-    var tree: KeyedTree
-    let seed: UInt64
+@usableFromInline package struct ByteStringTable {
+    @usableFromInline package var tree: KeyedTree
+    @usableFromInline let seed: UInt64
 
     /// A handle on an existing table.
-    @inline(__always)
-    init(root: Page, seed: UInt64, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
+    @inlinable @inline(__always)
+    package init(root: Page, seed: UInt64, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
         tree = KeyedTree(root: root, inlineMax: inlineMax)
         self.seed = seed
     }
 
-    @inline(__always) var root: Page { tree.root }
-    @inline(__always) var count: Int { tree.count }
+    @inline(__always) package var root: Page { tree.root }
+    @inline(__always) package var count: Int { tree.count }
 
     /// Where `member` is, nil when it is not there. Valid until the next change.
-    @inline(__always)
-    func find(_ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? { tree.find(hash(member, seed: seed), member) }
+    @inlinable @inline(__always)
+    package func find(_ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? { tree.find(hash(member, seed: seed), member) }
 
     @inline(__always)
     func contains(_ member: ByteView) -> Bool { find(member) != nil }
 
     /// Adds a member, or gives it another value.
     @inline(__always)
-    mutating func put(
+    package mutating func put(
         _ member: ByteView, value: ByteView = .empty, replacing: Bool = true, blob: Page? = nil
     ) -> KeyedTree.Put {
         tree.put(hash(member, seed: seed), KeyedElement(member, blob: blob), value: value, replacing: replacing)
@@ -46,7 +46,7 @@ struct ByteStringTable {
 
     /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the cursor to go on with, 0 at the end.
     /// An entry that is there from the first call to the last is seen exactly once.
-    func scan(from cursor: UInt64, count: Int, _ body: (KeyedLeaf, Int) -> Void) -> UInt64 {
+    @usableFromInline func scan(from cursor: UInt64, count: Int, _ body: (KeyedLeaf, Int) -> Void) -> UInt64 {
         if cursor >> ByteStringTable.cursorBits != 0 { return 0 }
         let shift = 64 - ByteStringTable.cursorBits
         var seen = 0

@@ -1,7 +1,7 @@
 import Base
 
 /// How much one chunk of a list holds: Redis's `list-max-listpack-size`.
-struct ListChunkLimit: Equatable {
+@usableFromInline struct ListChunkLimit: Equatable, Sendable {
     /// Positive: elements of a chunk. Negative: -1 to -5 for 4, 8, 16, 32, 64 KiB.
     let rawValue: Int
     let faults: StructureFaults
@@ -15,7 +15,7 @@ struct ListChunkLimit: Equatable {
     init(_ limits: CollectionLimits) { self.init(limits.listSize, faults: limits.faults) }
 
     /// The default: 8 KiB.
-    static let standard = ListChunkLimit(-2)
+    @usableFromInline static let standard = ListChunkLimit(-2)
 
     /// Whether `bytes` (as Redis counts a listpack) or `count` elements are too many for one chunk.
     @inline(__always)

@@ -5,15 +5,15 @@ import Base
 ///
 /// Layout behind the page header (count = children, level = height above the leaves): 16 total elements (Int), 24 three
 /// arrays of equal capacity: keys (UInt64), children (pointers), counts (Int).
-struct CountedNode {
-    let page: Page
+@usableFromInline struct CountedNode {
+    @usableFromInline let page: Page
 
     /// The most children of a node. With 64, a million elements in leaves of about 60 need two levels.
     static let childrenMax = 64
     /// Below this a node looks for a neighbour to merge with.
     static let childrenMin = 16
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// A node without children.
     init(level: UInt8, room: Int) {
@@ -21,33 +21,33 @@ struct CountedNode {
         total = 0
     }
 
-    @inline(__always) var count: Int { page.count }
-    @inline(__always) var room: Int { (page.capacity - 24) / 24 }
+    @inlinable @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) var room: Int { (page.capacity - 24) / 24 }
 
     /// Number of elements below.
-    @inline(__always) var total: Int {
+    @inlinable @inline(__always) var total: Int {
         get { page.start.load(fromByteOffset: 16, as: Int.self) }
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 16, as: Int.self) }
     }
 
-    @inline(__always) private var keys: UnsafeMutableRawPointer { page.start + 24 }
-    @inline(__always) private var children: UnsafeMutableRawPointer { page.start + (24 + 8 * room) }
-    @inline(__always) private var counts: UnsafeMutableRawPointer { page.start + (24 + 16 * room) }
+    @inlinable @inline(__always) var keys: UnsafeMutableRawPointer { page.start + 24 }
+    @inlinable @inline(__always) var children: UnsafeMutableRawPointer { page.start + (24 + 8 * room) }
+    @inlinable @inline(__always) var counts: UnsafeMutableRawPointer { page.start + (24 + 16 * room) }
 
     /// The smallest key below child `index`.
-    @inline(__always)
+    @inlinable @inline(__always)
     func key(_ index: Int) -> UInt64 {
         check(index >= 0 && index < count, "a child is named by an index that exists")
         return keys.load(fromByteOffset: 8 * index, as: UInt64.self)
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     func child(_ index: Int) -> Page {
         check(index >= 0 && index < count, "a child is named by an index that exists")
         return Page(start: children.load(fromByteOffset: 8 * index, as: UnsafeMutableRawPointer.self))
     }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     func count(_ index: Int) -> Int {
         check(index >= 0 && index < count, "a child is named by an index that exists")
         return counts.load(fromByteOffset: 8 * index, as: Int.self)
@@ -91,7 +91,7 @@ struct CountedNode {
 
     /// The child that holds element `rank` and the rank inside of that child. A rank behind the last element is behind the last
     /// element of the last child.
-    @inline(__always)
+    @inlinable @inline(__always)
     func child(holding rank: Int) -> (index: Int, rest: Int) {
         var rest = rank
         let last = count - 1
@@ -117,7 +117,7 @@ struct CountedNode {
     }
 
     /// Number of children whose smallest key is less than `key`.
-    @inline(__always)
+    @inlinable @inline(__always)
     func childrenBelow(_ key: UInt64) -> Int { countBelow(key, from: keys, count: count, stride: 8) }
 
     /// A node with the children in `range`; they get one owner more.

@@ -56,14 +56,14 @@ struct TreePath {
 
 /// What trees of all leaves have in common: a root that is a leaf or a `CountedNode`, counts on the way down, and how a
 /// changed leaf is put back. (A B+-tree without links between leaves, so that a record can share any part of it.)
-struct CountedTree {
-    var root: Page
+@usableFromInline struct CountedTree {
+    @usableFromInline var root: Page
     /// The lowest level that the root may have: 1 keeps an inner root above a single leaf.
-    let rootLevelMin: UInt8
+    @usableFromInline let rootLevelMin: UInt8
     /// How much a leaf of a list holds.
-    let chunkLimit: ListChunkLimit
+    @usableFromInline let chunkLimit: ListChunkLimit
 
-    @inline(__always)
+    @inlinable @inline(__always)
     init(root: Page, rootLevelMin: UInt8 = 0, chunkLimit: ListChunkLimit = .standard) {
         self.root = root
         self.rootLevelMin = rootLevelMin
@@ -71,7 +71,7 @@ struct CountedTree {
     }
 
     /// Number of elements in or below a page.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func total(_ page: Page) -> Int { page.isInner ? CountedNode(page: page).total : page.count }
 
     /// Smallest key in or below a page; 0 where there are no keys.
@@ -89,10 +89,10 @@ struct CountedTree {
     static func height(_ page: Page) -> UInt8 { page.isInner ? page.level : 0 }
 
     /// Number of elements.
-    @inline(__always) var count: Int { CountedTree.total(root) }
+    @inlinable @inline(__always) var count: Int { CountedTree.total(root) }
 
     /// The leaf that holds element `rank`, and the index there. With `rank == count`: behind the last element.
-    @inline(__always)
+    @inlinable @inline(__always)
     func locate(_ rank: Int) -> (leaf: Page, index: Int) {
         var page = root
         var rest = rank

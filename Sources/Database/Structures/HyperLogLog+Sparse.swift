@@ -1,13 +1,13 @@
 import Base
 
 /// One opcode of the sparse form.
-struct SparseOpcode {
+package struct SparseOpcode {
     /// What the registers are.
-    let value: UInt8
+    package let value: UInt8
     /// Registers that it covers.
-    let count: Int
+    package let count: Int
     /// Bytes that it takes.
-    let bytes: Int
+    package let bytes: Int
 
     /// The longest stretch of zeros in one byte, and of a value.
     static let zerosMax = 64
@@ -17,7 +17,7 @@ struct SparseOpcode {
 
     /// Reads the opcode at `place`; nil where it goes past the end.
     @inline(__always)
-    init?(_ view: ByteView, at place: Int) {
+    package init?(_ view: ByteView, at place: Int) {
         let byte = view[place]
         if byte & 0x80 != 0 {
             (value, count, bytes) = ((byte >> 2) & 0x1F + 1, Int(byte & 3) + 1, 1)
@@ -78,17 +78,17 @@ private struct SparseReplacement {
 }
 
 /// Where an opcode of the sparse form begins, and the first register that it covers.
-struct SparsePlace {
+package struct SparsePlace {
     var place: Int
     var register: Int
 
     /// The first opcode.
-    static let first = SparsePlace(place: HyperLogLog.headerBytes, register: 0)
+    package static let first = SparsePlace(place: HyperLogLog.headerBytes, register: 0)
 }
 
 extension HyperLogLog {
     /// What raising a register did.
-    enum Raised { case changed, unchanged, damaged }
+    @usableFromInline package enum Raised { case changed, unchanged, damaged }
 
     /// The value of a register; nil where the bytes don't cover it.
     static func value(_ bytes: ByteView, _ register: Int) -> UInt8? {
@@ -98,13 +98,13 @@ extension HyperLogLog {
 
     /// Raises a register to `value` where it is less. A sparse form that can't hold it, or would become longer than `sparseBytesMax`,
     /// becomes dense.
-    static func raise(_ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int) -> Raised {
+    package static func raise(_ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int) -> Raised {
         var start = SparsePlace.first
         return raise(&bytes, register, to: value, sparseBytesMax: sparseBytesMax, from: &start)
     }
 
     /// As `raise(_:_:to:sparseBytesMax:)`, for registers in ascending order: `start` is where the search begins, and is moved on.
-    static func raise(
+    package static func raise(
         _ bytes: inout [UInt8], _ register: Int, to value: UInt8, sparseBytesMax: Int, from start: inout SparsePlace
     ) -> Raised {
         if bytes[4] == 0 { return raiseDense(&bytes, register, to: value) }
@@ -138,7 +138,7 @@ extension HyperLogLog {
 
     /// The value of a register of the sparse form, and where the search for it can begin again; nil where the bytes are damaged on the way
     /// to it. As `find` without what a change needs, as most elements that are added change nothing.
-    static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePlace)? {
+    package static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePlace)? {
         check(register >= 0 && register < registers, "a register is named by its number")
         // As far back as `find` begins a search again.
         guard let start = covering(bytes, max(0, register - 2 * SparseOpcode.valuesMax), from: .first),
@@ -233,7 +233,7 @@ extension HyperLogLog {
     }
 
     /// The dense form of any valid bytes, with their header; nil where they are damaged.
-    static func dense(_ bytes: ByteView) -> [UInt8]? {
+    package static func dense(_ bytes: ByteView) -> [UInt8]? {
         if isDense(bytes) { return bytes.array }
         var dense = bytes.slice(0, headerBytes).array + [UInt8](repeating: 0, count: denseBytes - headerBytes)
         dense[4] = 0

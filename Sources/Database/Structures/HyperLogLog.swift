@@ -14,36 +14,36 @@ import Base
 ///
 /// Sources: the format's description in Redis's hyperloglog.c; Flajolet et al., 2007; Heule et al., 2013; the estimator is from Ertl, "New
 /// cardinality estimation algorithms for HyperLogLog sketches", 2017.
-enum HyperLogLog {
-    static let registers = 16384
-    static let headerBytes = 16
+@usableFromInline package enum HyperLogLog {
+    @inlinable package static var registers: Int { 16384 }
+    @inlinable package static var headerBytes: Int { 16 }
     /// Bytes of the dense form.
-    static let denseBytes = headerBytes + registers * 6 / 8
+    @usableFromInline package static let denseBytes = headerBytes + registers * 6 / 8
     /// Bits of the hash behind those that choose the register; the largest register is one more.
     static let hashBits = 50
 
     // MARK: the header
 
     /// Whether the bytes claim to be a HyperLogLog: the right beginning, and the right length where the form has one.
-    static func isValid(_ bytes: ByteView) -> Bool {
+    package static func isValid(_ bytes: ByteView) -> Bool {
         if bytes.count < headerBytes || bytes.integer(at: 0, as: UInt32.self) != 0x4C4C_5948 { return false }
         return bytes[4] == 0 ? bytes.count == denseBytes : bytes[4] == 1
     }
 
     /// Whether valid bytes have the dense form.
-    static func isDense(_ bytes: ByteView) -> Bool { bytes[4] == 0 }
+    package static func isDense(_ bytes: ByteView) -> Bool { bytes[4] == 0 }
 
     /// The count that is noted in the header; nil where it is marked as not valid.
-    static func cachedCount(_ bytes: ByteView) -> UInt64? {
+    package static func cachedCount(_ bytes: ByteView) -> UInt64? {
         let word = bytes.integer(at: 8, as: UInt64.self)
         return word >> 63 == 0 ? word : nil
     }
 
     /// Marks the noted count as not valid.
-    static func invalidateCount(_ bytes: UnsafeMutableRawBufferPointer) { bytes[15] |= 0x80 }
+    package static func invalidateCount(_ bytes: UnsafeMutableRawBufferPointer) { bytes[15] |= 0x80 }
 
     /// An empty one, in sparse form.
-    static func empty() -> [UInt8] {
+    package static func empty() -> [UInt8] {
         var bytes: [UInt8] = Array("HYLL".utf8) + [1]
         bytes += [UInt8](repeating: 0, count: headerBytes - bytes.count)
         return bytes + [0x7F, 0xFF]
@@ -52,7 +52,7 @@ enum HyperLogLog {
     // MARK: elements
 
     /// The register that an element belongs to, and the least that it makes of it: the place of the first 1 in its hash.
-    static func place(of element: ByteView) -> (register: Int, value: UInt8) {
+    package static func place(of element: ByteView) -> (register: Int, value: UInt8) {
         let hash = murmur(element)
         let rest = hash >> 14 | 1 << UInt64(hashBits)
         return (Int(hash & 0x3FFF), UInt8(rest.trailingZeroBitCount + 1))
@@ -81,7 +81,7 @@ enum HyperLogLog {
 
     /// A register of the dense form.
     @inline(__always)
-    static func denseValue(_ bytes: ByteView, _ register: Int) -> UInt8 {
+    package static func denseValue(_ bytes: ByteView, _ register: Int) -> UInt8 {
         let bit = register * 6
         let place = headerBytes + bit >> 3
         let low = UInt16(bytes[place]) | (place + 1 < bytes.count ? UInt16(bytes[place + 1]) << 8 : 0)
@@ -89,7 +89,7 @@ enum HyperLogLog {
     }
 
     /// Sets a register of the dense form.
-    static func setDenseValue(_ bytes: UnsafeMutableRawBufferPointer, _ register: Int, _ value: UInt8) {
+    package static func setDenseValue(_ bytes: UnsafeMutableRawBufferPointer, _ register: Int, _ value: UInt8) {
         check(bytes.count == denseBytes && value < 64, "a register of the dense form has six bits")
         let bit = register * 6
         let place = headerBytes + bit >> 3
@@ -103,8 +103,8 @@ enum HyperLogLog {
     }
 
     /// Calls `body` with every register of the dense form: four at a time, out of three bytes.
-    @inline(__always)
-    static func forEachDense(_ bytes: ByteView, _ body: (_ register: Int, _ value: UInt8) -> Void) {
+    @inlinable @inline(__always)
+    package static func forEachDense(_ bytes: ByteView, _ body: (_ register: Int, _ value: UInt8) -> Void) {
         check(bytes.count == denseBytes, "the dense form has its length")
         var place = bytes.start + headerBytes
         for register in stride(from: 0, to: registers, by: 4) {
@@ -177,7 +177,7 @@ enum HyperLogLog {
     }
 
     /// The estimated number of elements; nil where the bytes are damaged.
-    static func count(_ bytes: ByteView) -> UInt64? {
+    package static func count(_ bytes: ByteView) -> UInt64? {
         Histogram.with { histogram in
             if isDense(bytes) {
                 forEachDense(bytes) { histogram.add($1, 1, column: $0) }
@@ -214,7 +214,7 @@ enum HyperLogLog {
     }
 
     /// The estimated number of elements of registers one by one.
-    static func count(registers: [UInt8]) -> UInt64 {
+    package static func count(registers: [UInt8]) -> UInt64 {
         check(registers.count == self.registers, "all registers are counted")
         return Histogram.with { histogram in
             registers.withUnsafeBytes { bytes in
@@ -234,7 +234,7 @@ enum HyperLogLog {
     }
 
     /// Raises `target` to the registers of a value; false where it is damaged, and then `target` is worth nothing.
-    static func merge(_ bytes: ByteView, into target: inout [UInt8]) -> Bool {
+    package static func merge(_ bytes: ByteView, into target: inout [UInt8]) -> Bool {
         check(target.count == registers, "all registers are merged")
         return target.withUnsafeMutableBufferPointer { target in
             if isDense(bytes) {
@@ -252,7 +252,7 @@ enum HyperLogLog {
     }
 
     /// Writes all registers, each less than 64, to a dense form: four at a time, into three bytes.
-    static func setDense(_ bytes: inout [UInt8], to values: [UInt8]) {
+    package static func setDense(_ bytes: inout [UInt8], to values: [UInt8]) {
         check(bytes.count == denseBytes && values.count == registers, "the dense form has all registers")
         bytes.withUnsafeMutableBytes { target in
             var place = headerBytes

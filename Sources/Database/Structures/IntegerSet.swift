@@ -4,12 +4,12 @@ import Base
 /// sets whose members all are integers.
 ///
 /// Layout behind the page header (level = bytes of one integer): 16 on, the integers, ascending, little-endian.
-struct IntegerSet {
-    var page: Page
+@usableFromInline struct IntegerSet {
+    @usableFromInline var page: Page
 
-    private static let dataOffset = Page.headerBytes
+    @inlinable static var dataOffset: Int { Page.headerBytes }
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// An empty set.
     init() {
@@ -26,23 +26,23 @@ struct IntegerSet {
     private static func capacity(for bytes: Int) -> Int { (dataOffset + bytes + 7) / 16 * 16 + 8 }
 
     /// Number of integers.
-    @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) var count: Int { page.count }
 
     /// Bytes of one integer.
-    @inline(__always) var width: Int { Int(page.level) }
+    @inlinable @inline(__always) var width: Int { Int(page.level) }
 
     /// The integers as they lie in memory (the body of Redis's intset format).
     var bytes: ByteView { ByteView(start: UnsafeRawPointer(page.start) + IntegerSet.dataOffset, count: count * width) }
 
     /// The integer with this index in ascending order.
-    @inline(__always)
+    @inlinable @inline(__always)
     subscript(index: Int) -> Int64 {
         check(index >= 0 && index < count, "an index lies inside its set")
         return load(index, width: width)
     }
 
-    @inline(__always)
-    private func load(_ index: Int, width: Int) -> Int64 {
+    @inlinable @inline(__always)
+    func load(_ index: Int, width: Int) -> Int64 {
         let pointer = page.start + IntegerSet.dataOffset + index * width
         switch width {
         case 2: return Int64(Int16(littleEndian: pointer.load(as: Int16.self)))

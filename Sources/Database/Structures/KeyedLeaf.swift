@@ -20,32 +20,32 @@ struct KeyedElement {
 /// Layout behind the page header (level = 1 in maps): 16 bytes of entries, waste included (UInt32), 20 waste (UInt32), 24
 /// slots of 10 bytes: key (UInt64), distance of the entry from the end of the page (UInt16). An element is a length byte and
 /// so many bytes, or 255 and a pointer.
-struct KeyedLeaf {
-    var page: Page
+@usableFromInline package struct KeyedLeaf {
+    @usableFromInline package var page: Page
 
-    private static let slotsOffset = 24
-    static let slotBytes = 10
+    @inlinable static var slotsOffset: Int { 24 }
+    @inlinable static var slotBytes: Int { 10 }
     /// The longest element that can stand in a leaf.
-    static let inlineBytesMax = 254
+    @inlinable static var inlineBytesMax: Int { 254 }
     /// A leaf is cut in two before it holds more.
-    static let bytesMax = 2048
+    @inlinable static var bytesMax: Int { 2048 }
     /// Below this a leaf looks for a neighbour to merge with.
     static let bytesMin = 512
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// An empty leaf.
-    init(hasValues: Bool, room: Int = 64) {
+    package init(hasValues: Bool, room: Int = 64) {
         let bytes = min(KeyedLeaf.slotsOffset + room + room / 8, 65520)
         page = Page.allocate(.keyedLeaf, level: hasValues ? 1 : 0, bytes: (bytes + 7) / 16 * 16 + 8)
         heapBytes = 0
         waste = 0
     }
 
-    @inline(__always) var hasValues: Bool { page.level == 1 }
-    @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) var hasValues: Bool { page.level == 1 }
+    @inlinable @inline(__always) var count: Int { page.count }
 
-    @inline(__always) private var heapBytes: Int {
+    @inlinable @inline(__always) var heapBytes: Int {
         get { Int(page.start.load(fromByteOffset: 16, as: UInt32.self)) }
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 16, as: UInt32.self) }
     }
@@ -58,38 +58,38 @@ struct KeyedLeaf {
     /// Bytes that the entries need, without waste and room.
     @inline(__always) var liveBytes: Int { heapBytes - waste + count * KeyedLeaf.slotBytes }
 
-    @inline(__always)
-    private func slot(_ index: Int) -> UnsafeMutableRawPointer {
+    @inlinable @inline(__always)
+    func slot(_ index: Int) -> UnsafeMutableRawPointer {
         check(index >= 0 && index < count, "a slot is named by an index that exists")
         return page.start + (KeyedLeaf.slotsOffset + index * KeyedLeaf.slotBytes)
     }
 
     // MARK: Reading
 
-    @inline(__always) func key(_ index: Int) -> UInt64 { slot(index).loadUnaligned(as: UInt64.self) }
+    @inlinable @inline(__always) func key(_ index: Int) -> UInt64 { slot(index).loadUnaligned(as: UInt64.self) }
 
-    @inline(__always)
-    private func entry(_ index: Int) -> UnsafeMutableRawPointer {
+    @inlinable @inline(__always)
+    func entry(_ index: Int) -> UnsafeMutableRawPointer {
         let distance = Int(slot(index).loadUnaligned(fromByteOffset: 8, as: UInt16.self))
         check(distance > 0 && distance <= heapBytes, "an entry lies among the entries")
         return page.start + (page.capacity - distance)
     }
 
-    @inline(__always)
-    private static func read(_ pointer: UnsafeMutableRawPointer) -> ByteView {
+    @inlinable @inline(__always)
+    static func read(_ pointer: UnsafeMutableRawPointer) -> ByteView {
         let count = Int(pointer.load(as: UInt8.self))
         if count == 255 { return blob(pointer).blobBytes }
         return ByteView(start: UnsafeRawPointer(pointer) + 1, count: count)
     }
 
-    @inline(__always)
-    private static func blob(_ pointer: UnsafeMutableRawPointer) -> Page {
+    @inlinable @inline(__always)
+    static func blob(_ pointer: UnsafeMutableRawPointer) -> Page {
         Page(start: pointer.loadUnaligned(fromByteOffset: 1, as: UnsafeMutableRawPointer.self))
     }
 
     /// Bytes of the element at `pointer` in the leaf.
-    @inline(__always)
-    private static func elementBytes(_ pointer: UnsafeMutableRawPointer) -> Int {
+    @inlinable @inline(__always)
+    static func elementBytes(_ pointer: UnsafeMutableRawPointer) -> Int {
         let count = Int(pointer.load(as: UInt8.self))
         return count == 255 ? 9 : 1 + count
     }
@@ -104,7 +104,7 @@ struct KeyedLeaf {
     @inline(__always) func entryBytes(_ index: Int) -> Int { entryBytes(entry(index)) + KeyedLeaf.slotBytes }
 
     /// The member of entry `index`; valid until the next change.
-    @inline(__always) func member(_ index: Int) -> ByteView { KeyedLeaf.read(entry(index)) }
+    @inlinable @inline(__always) package func member(_ index: Int) -> ByteView { KeyedLeaf.read(entry(index)) }
 
     /// The blob that holds the member of entry `index`, where it is a long one.
     func memberBlob(_ index: Int) -> Page? {
@@ -113,8 +113,8 @@ struct KeyedLeaf {
     }
 
     /// The value of entry `index`; valid until the next change. Empty where the tree has no values.
-    @inline(__always)
-    func value(_ index: Int) -> ByteView {
+    @inlinable @inline(__always)
+    package func value(_ index: Int) -> ByteView {
         if !hasValues { return .empty }
         let pointer = entry(index)
         return KeyedLeaf.read(pointer + KeyedLeaf.elementBytes(pointer))
@@ -133,13 +133,13 @@ struct KeyedLeaf {
     }
 
     /// Index of the first entry whose key is not less than `key`.
-    @inline(__always)
+    @inlinable @inline(__always)
     func lowerBound(_ key: UInt64) -> Int {
         countBelow(key, from: page.start + KeyedLeaf.slotsOffset, count: count, stride: KeyedLeaf.slotBytes)
     }
 
     /// Index of the first entry that is not less than (`key`, `member`), and whether it is equal.
-    @inline(__always)
+    @inlinable @inline(__always)
     func lowerBound(_ key: UInt64, _ member: ByteView) -> (index: Int, isEqual: Bool) {
         let start = lowerBound(key)
         if start == count || self.key(start) != key { return (start, false) }
@@ -151,7 +151,8 @@ struct KeyedLeaf {
         return lowerBoundAmongEqual(key, member, from: start)
     }
 
-    private func lowerBoundAmongEqual(_ key: UInt64, _ member: ByteView, from start: Int) -> (index: Int, isEqual: Bool) {
+    @usableFromInline func lowerBoundAmongEqual(_ key: UInt64, _ member: ByteView, from start: Int) -> (index: Int, isEqual: Bool)
+    {
         // The front of a queue first.
         let order = self.member(start).compare(member)
         if order >= 0 { return (start, order == 0) }

@@ -6,13 +6,13 @@ import Base
 /// (`OrderedTable`). Finding, inserting, removing, the rank of an entry and the entry at a rank cost O(log n) with a base of
 /// about 40 to 60: two node visits at ten thousand entries, three at a million. It grows and shrinks by one leaf at a time,
 /// so no single change is long, and a record of it is one count on the root.
-struct KeyedTree {
-    var tree: CountedTree
+@usableFromInline package struct KeyedTree {
+    @usableFromInline var tree: CountedTree
     /// The longest element that stands in a leaf; longer ones are blobs.
-    let inlineMax: Int
+    @usableFromInline let inlineMax: Int
 
     /// A handle on an existing tree.
-    @inline(__always)
+    @inlinable @inline(__always)
     init(root: Page, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
         tree = CountedTree(root: root)
         self.inlineMax = inlineMax
@@ -23,18 +23,18 @@ struct KeyedTree {
         self.init(root: KeyedLeaf(hasValues: hasValues).page, inlineMax: inlineMax)
     }
 
-    @inline(__always) var root: Page { tree.root }
+    @inlinable @inline(__always) var root: Page { tree.root }
 
     /// Number of entries.
-    @inline(__always) var count: Int { tree.count }
+    @inlinable @inline(__always) var count: Int { tree.count }
 
     /// Whether the tree is larger than what the processor's first cache keeps of it.
-    @inline(__always) private var isLarge: Bool { count > 1 << 11 }
+    @inlinable @inline(__always) var isLarge: Bool { count > 1 << 11 }
 
     /// Asks for what a search in a page looks at: its header and the keys of a node, or the slots of a leaf. Of a leaf in a tree that no
     /// cache keeps, for all of it: the entry that is found would be waited for, too.
-    @inline(__always)
-    private func warm(_ page: Page, below node: CountedNode) {
+    @inlinable @inline(__always)
+    func warm(_ page: Page, below node: CountedNode) {
         prefetch(page.start, lines: KeyedTree.slotLines)
         if count > 1 << 17 && node.page.level == 1 {
             prefetch(page.start + 64 * KeyedTree.slotLines, lines: KeyedLeaf.bytesMax / 64 - KeyedTree.slotLines)
@@ -42,7 +42,7 @@ struct KeyedTree {
     }
 
     /// Cache lines that the header and the keys of a page take.
-    private static let slotLines = 11
+    @inlinable static var slotLines: Int { 11 }
 
     // MARK: Finding
 
@@ -54,15 +54,17 @@ struct KeyedTree {
     }
 
     /// The child in which (`key`, `member`) is or would be.
-    @inline(__always)
-    private static func childIndex(_ node: CountedNode, _ key: UInt64, _ member: ByteView) -> Int {
+    @inlinable @inline(__always)
+    static func childIndex(_ node: CountedNode, _ key: UInt64, _ member: ByteView) -> Int {
         let below = node.childrenBelow(key)
         if below == node.count || node.key(below) != key { return max(below - 1, 0) }
         return childIndexAmongEqual(node, key, member, from: below)
     }
 
     /// Where children begin with the same key, their first members decide.
-    private static func childIndexAmongEqual(_ node: CountedNode, _ key: UInt64, _ member: ByteView, from below: Int) -> Int {
+    @usableFromInline static func childIndexAmongEqual(_ node: CountedNode, _ key: UInt64, _ member: ByteView, from below: Int)
+        -> Int
+    {
         var low = below
         var high = key == .max ? node.count : node.childrenBelow(key + 1)
         // What is used as a queue is asked for at its front, and need not go through the middle.
@@ -76,7 +78,7 @@ struct KeyedTree {
     }
 
     /// Where the entry (`key`, `member`) is, nil when there is none. Valid until the next change.
-    @inline(__always)
+    @inlinable @inline(__always)
     func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
         var page = root
         let isLarge = self.isLarge
@@ -144,8 +146,8 @@ struct KeyedTree {
     }
 
     /// Calls `body` with up to `limit` entries from `rank` on in ascending order, until it answers false.
-    @inline(__always)
-    func forEach(from rank: Int = 0, limit: Int = .max, _ body: (KeyedLeaf, Int) -> Bool) {
+    @inlinable @inline(__always)
+    package func forEach(from rank: Int = 0, limit: Int = .max, _ body: (KeyedLeaf, Int) -> Bool) {
         var rank = rank
         var left = min(limit, count - rank)
         while left > 0 {
@@ -159,7 +161,7 @@ struct KeyedTree {
     }
 
     /// Calls `body` with up to `limit` entries from `rank` on in descending order, until it answers false.
-    @inline(__always)
+    @inlinable @inline(__always)
     func forEachReversed(from rank: Int, limit: Int = .max, _ body: (KeyedLeaf, Int) -> Bool) {
         var rank = rank
         var left = min(limit, rank + 1)
@@ -201,7 +203,7 @@ struct KeyedTree {
     }
 
     /// What `put` found.
-    enum Put: Equatable {
+    package enum Put: Equatable {
         case inserted
         /// There was an entry; its value had so many bytes.
         case replaced(valueBytes: Int)

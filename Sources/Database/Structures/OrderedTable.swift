@@ -5,15 +5,15 @@ import Base
 /// Two keyed trees: `order` has the score as its key, `index` the member's hash, and the score as its value. Members of up to 31
 /// bytes stand in both, longer ones once, in a blob that both refer to: at every length that is less memory than a
 /// skip list with a dictionary.
-struct OrderedTable {
-    var order: KeyedTree
-    var index: ByteStringTable
+@usableFromInline struct OrderedTable {
+    @usableFromInline var order: KeyedTree
+    @usableFromInline var index: ByteStringTable
 
     /// The longest member that stands in both trees.
-    static let inlineMax = 31
+    @inlinable static var inlineMax: Int { 31 }
 
     /// A handle on existing trees.
-    @inline(__always)
+    @inlinable @inline(__always)
     init(order: Page, index: Page, seed: UInt64) {
         self.order = KeyedTree(root: order, inlineMax: OrderedTable.inlineMax)
         self.index = ByteStringTable(root: index, seed: seed, inlineMax: OrderedTable.inlineMax)
@@ -34,11 +34,11 @@ struct OrderedTable {
     }
 
     /// The score of a key.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func score(_ key: UInt64) -> Double { Double(bitPattern: key >> 63 == 1 ? key & ~(1 << 63) : ~key) }
 
     /// The score of a member, nil when it is not there.
-    @inline(__always)
+    @inlinable @inline(__always)
     func score(of member: ByteView) -> Double? {
         guard let (leaf, place) = index.find(member) else { return nil }
         return OrderedTable.score(leaf.value(place).integer(at: 0, as: UInt64.self))

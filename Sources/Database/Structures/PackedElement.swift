@@ -1,28 +1,28 @@
 import Base
 
 /// One element of a packed list: an integer, where the bytes are exactly its decimal text, or the bytes.
-struct PackedElement {
+@usableFromInline package struct PackedElement {
     /// The value where `isInteger`.
-    let integer: Int64
+    @usableFromInline package let integer: Int64
     /// The bytes where not `isInteger`; valid as long as what they were read from is not changed.
-    let bytes: ByteView
-    let isInteger: Bool
+    @usableFromInline package let bytes: ByteView
+    @usableFromInline package let isInteger: Bool
 
-    @inline(__always) init(integer: Int64) {
+    @inlinable @inline(__always) package init(integer: Int64) {
         self.integer = integer
         bytes = .empty
         isInteger = true
     }
 
     /// The bytes as they are, even where they look like a number.
-    @inline(__always) init(raw bytes: ByteView) {
+    @inlinable @inline(__always) package init(raw bytes: ByteView) {
         integer = 0
         self.bytes = bytes
         isInteger = false
     }
 
     /// An element that is stored as an integer where the text allows it.
-    @inline(__always) init(_ bytes: ByteView) {
+    @inlinable @inline(__always) package init(_ bytes: ByteView) {
         if let value = PackedElement.canonicalInteger(bytes) {
             self.init(integer: value)
         } else {
@@ -32,7 +32,7 @@ struct PackedElement {
 
     /// The value of `text` where it is a decimal that prints as the same text again: no sign plus, no leading zero, at
     /// most 20 bytes.
-    static func canonicalInteger(_ text: ByteView) -> Int64? {
+    @usableFromInline static func canonicalInteger(_ text: ByteView) -> Int64? {
         let count = text.count
         if count == 0 || count > 20 { return nil }
         let bytes = text.start
@@ -61,20 +61,20 @@ struct PackedElement {
     }
 
     /// Whether both stand for the same bytes. Both must have been made by the same rule (integers as integers).
-    @inline(__always) func equals(_ other: PackedElement) -> Bool {
+    @inlinable @inline(__always) package func equals(_ other: PackedElement) -> Bool {
         if isInteger != other.isInteger { return false }
         return isInteger ? integer == other.integer : bytes.equals(other.bytes)
     }
 
     /// Calls `body` with the element's bytes, the digits of an integer included.
-    @inline(__always)
-    func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
         if !isInteger { return body(bytes) }
         return withDecimal(integer, body)
     }
 
     /// Length of the bytes, digits included.
-    var byteCount: Int {
+    package var byteCount: Int {
         if !isInteger { return bytes.count }
         return decimalDigitCount(integer.magnitude) + (integer < 0 ? 1 : 0)
     }
@@ -84,8 +84,8 @@ struct PackedElement {
 }
 
 /// Calls `body` with the decimal digits of `value`, made on the stack.
-@inline(__always)
-func withDecimal<Result>(_ value: Int64, _ body: (ByteView) -> Result) -> Result {
+@inlinable @inline(__always)
+package func withDecimal<Result>(_ value: Int64, _ body: (ByteView) -> Result) -> Result {
     withUnsafeTemporaryAllocation(byteCount: 24, alignment: 8) { space in
         guard let base = space.baseAddress else { return body(.empty) }
         var magnitude = value.magnitude

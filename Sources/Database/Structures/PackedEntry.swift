@@ -2,9 +2,9 @@ import Base
 
 /// The encoding of one entry of a `PackedList`, after the listpack specification that Redis publishes: an encoding byte
 /// with as much of the value as fits, the data, and the length of both, written so that it can be read backwards.
-enum PackedEntry {
+@usableFromInline package enum PackedEntry {
     /// Bytes of the entry at `pointer` without its backward length.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func bodyBytes(_ pointer: UnsafeRawPointer) -> Int {
         let lead = pointer.load(as: UInt8.self)
         if lead & 0x80 == 0 { return 1 }
@@ -24,7 +24,7 @@ enum PackedEntry {
     }
 
     /// Bytes of the backward length of an entry of `body` bytes.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func backBytes(_ body: Int) -> Int {
         if body <= 127 { return 1 }
         if body < 16383 { return 2 }
@@ -33,7 +33,7 @@ enum PackedEntry {
     }
 
     /// Bytes of the entry that ends just before `pointer`, without its backward length.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func bodyBytesBackward(_ pointer: UnsafeRawPointer) -> Int {
         var value = 0
         var shift = 0
@@ -49,7 +49,7 @@ enum PackedEntry {
     }
 
     /// The element of the entry at `pointer`.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func decode(_ pointer: UnsafeRawPointer) -> PackedElement {
         let lead = pointer.load(as: UInt8.self)
         if lead & 0x80 == 0 { return PackedElement(integer: Int64(lead)) }
@@ -61,7 +61,7 @@ enum PackedEntry {
         return decodeLong(pointer, lead: lead)
     }
 
-    private static func decodeLong(_ pointer: UnsafeRawPointer, lead: UInt8) -> PackedElement {
+    @usableFromInline static func decodeLong(_ pointer: UnsafeRawPointer, lead: UInt8) -> PackedElement {
         switch lead {
         case 0xE0...0xEF:
             let count = Int(lead & 0x0F) << 8 | Int(pointer.load(fromByteOffset: 1, as: UInt8.self))
@@ -118,7 +118,7 @@ enum PackedEntry {
     }
 
     /// Bytes that `element` takes in a list.
-    static func totalBytes(_ element: PackedElement) -> Int {
+    package static func totalBytes(_ element: PackedElement) -> Int {
         let body = bodyBytes(element)
         return body + backBytes(body)
     }

@@ -12,8 +12,8 @@ import Base
 /// valid until the next change. Changes ask for a page with one owner (`makeUnique`).
 ///
 /// Layout behind the page header: 16 head (UInt32), 20 tail (UInt32), 24 on: gap, entries, room.
-struct PackedList {
-    var page: Page
+@usableFromInline struct PackedList {
+    @usableFromInline var page: Page
 
     /// Where entries can begin.
     static let dataOffset = 24
@@ -22,7 +22,7 @@ struct PackedList {
     /// The most bytes of entries that are packed into one list, as Redis's safety limit.
     static let bytesMax = 1 << 30
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// An empty list with room for `bytes` of entries.
     init(room bytes: Int = 16) {
@@ -34,18 +34,18 @@ struct PackedList {
     /// Size of the allocation for `bytes` of entries: what the system's allocator would round up to anyway.
     private static func capacity(for bytes: Int) -> Int { (dataOffset + bytes + 7) / 16 * 16 + 8 }
 
-    @inline(__always) var head: Int {
+    @inlinable @inline(__always) var head: Int {
         get { Int(page.start.load(fromByteOffset: 16, as: UInt32.self)) }
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 16, as: UInt32.self) }
     }
 
-    @inline(__always) var tail: Int {
+    @inlinable @inline(__always) var tail: Int {
         get { Int(page.start.load(fromByteOffset: 20, as: UInt32.self)) }
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 20, as: UInt32.self) }
     }
 
     /// Number of elements.
-    @inline(__always) var count: Int {
+    @inlinable @inline(__always) var count: Int {
         get { page.count }
         nonmutating set { page.count = newValue }
     }
@@ -54,10 +54,10 @@ struct PackedList {
     @inline(__always) var byteCount: Int { tail - head }
 
     /// Position of the first element (`end` when there is none).
-    @inline(__always) var first: Int { head }
+    @inlinable @inline(__always) var first: Int { head }
 
     /// Position behind the last element.
-    @inline(__always) var end: Int { tail }
+    @inlinable @inline(__always) var end: Int { tail }
 
     /// The entries as they lie in memory, in the listpack entry format.
     var entries: ByteView { ByteView(start: UnsafeRawPointer(page.start) + head, count: byteCount) }
@@ -67,14 +67,14 @@ struct PackedList {
     @inline(__always) func byte(_ offset: Int) -> UInt8 { page.start.load(fromByteOffset: offset, as: UInt8.self) }
 
     /// The element at `position`.
-    @inline(__always)
+    @inlinable @inline(__always)
     func element(at position: Int) -> PackedElement {
         check(position >= head && position < tail, "an element is read at a position that exists")
         return PackedEntry.decode(UnsafeRawPointer(page.start) + position)
     }
 
     /// The position behind the element at `position`.
-    @inline(__always)
+    @inlinable @inline(__always)
     func position(after position: Int) -> Int {
         check(position >= head && position < tail, "a walk forward starts at an element")
         let body = PackedEntry.bodyBytes(UnsafeRawPointer(page.start) + position)
@@ -82,7 +82,7 @@ struct PackedList {
     }
 
     /// The position of the element before `position`, which must not be the first.
-    @inline(__always)
+    @inlinable @inline(__always)
     func position(before position: Int) -> Int {
         check(position > head && position <= tail, "a walk backward stays inside the list")
         let body = PackedEntry.bodyBytesBackward(UnsafeRawPointer(page.start) + position)
@@ -92,7 +92,7 @@ struct PackedList {
     }
 
     /// The position of the element with this index, `0 ..< count`, walked from the nearer end.
-    func position(ofIndex index: Int) -> Int {
+    @usableFromInline func position(ofIndex index: Int) -> Int {
         check(index >= 0 && index <= count, "an index lies inside its list")
         if index <= count / 2 {
             var position = head
@@ -121,7 +121,7 @@ struct PackedList {
 
     /// Position of the first element from `start` on that equals `element`, looking at every `1 + skipping`th; nil when there is
     /// none. `element` must have been made by the rule by which the list's elements were made.
-    func find(_ element: PackedElement, from start: Int, skipping: Int = 0) -> Int? {
+    @usableFromInline func find(_ element: PackedElement, from start: Int, skipping: Int = 0) -> Int? {
         if skipping == 0 && isPlain && !element.isInteger && element.bytes.count > 0 {
             return findPlain(element.bytes, from: start)
         }

@@ -2,7 +2,7 @@ import Base
 import Synchronization
 
 /// What a page holds; decides what its release has to release.
-enum PageKind: UInt8 {
+@usableFromInline enum PageKind: UInt8 {
     /// Elements one behind the other (`PackedList`).
     case packedList
     /// Sorted integers of one width (`IntegerSet`).
@@ -30,16 +30,18 @@ enum PageKind: UInt8 {
 ///
 /// Layout (bytes): 0 owners (UInt32), 4 capacity (UInt32, all bytes of the allocation), 8 kind, 9 level (0 for leaves)
 /// or width, 10 blobs in a leaf, whether a packed list is not plain (UInt16), 12 count of elements or children (UInt32), 16 on: by kind.
-struct Page {
-    let start: UnsafeMutableRawPointer
+@usableFromInline package struct Page {
+    @usableFromInline let start: UnsafeMutableRawPointer
+
+    @inlinable init(start: UnsafeMutableRawPointer) { self.start = start }
 
     /// Bytes that every kind of page has at its front.
-    static let headerBytes = 16
+    @inlinable static var headerBytes: Int { 16 }
     /// The longest page: what its 32-bit fields can say.
     static let bytesMax = Int(UInt32.max)
 
     /// What a value refers to that has given its page away: no page.
-    @inline(__always) static var none: Page { Page(start: UnsafeMutableRawPointer(mutating: ByteView.empty.start)) }
+    @inlinable @inline(__always) static var none: Page { Page(start: UnsafeMutableRawPointer(mutating: ByteView.empty.start)) }
     /// Pages begin at multiples of this, so that the low bits of their addresses are free.
     static let alignment = 16
 
@@ -59,9 +61,9 @@ struct Page {
     private var owners: UnsafeMutablePointer<Atomic<UInt32>> { start.assumingMemoryBound(to: Atomic<UInt32>.self) }
 
     /// Bytes of the allocation.
-    @inline(__always) var capacity: Int { Int(start.load(fromByteOffset: 4, as: UInt32.self)) }
+    @inlinable @inline(__always) var capacity: Int { Int(start.load(fromByteOffset: 4, as: UInt32.self)) }
 
-    @inline(__always) var kind: PageKind {
+    @inlinable @inline(__always) var kind: PageKind {
         switch start.load(fromByteOffset: 8, as: UInt8.self) {
         case PageKind.packedList.rawValue: .packedList
         case PageKind.integerSet.rawValue: .integerSet
@@ -74,10 +76,10 @@ struct Page {
     }
 
     /// Whether it is an inner page of a tree, which is asked on the way down.
-    @inline(__always) var isInner: Bool { start.load(fromByteOffset: 8, as: UInt8.self) == PageKind.inner.rawValue }
+    @inlinable @inline(__always) var isInner: Bool { start.load(fromByteOffset: 8, as: UInt8.self) == PageKind.inner.rawValue }
 
     /// Height above the leaves, or the bytes of one integer in an integer set.
-    @inline(__always) var level: UInt8 {
+    @inlinable @inline(__always) var level: UInt8 {
         get { start.load(fromByteOffset: 9, as: UInt8.self) }
         nonmutating set { start.storeBytes(of: newValue, toByteOffset: 9, as: UInt8.self) }
     }
@@ -89,7 +91,7 @@ struct Page {
     }
 
     /// Number of elements, entries, children or (in a blob) bytes.
-    @inline(__always) var count: Int {
+    @inlinable @inline(__always) var count: Int {
         get { Int(start.load(fromByteOffset: 12, as: UInt32.self)) }
         nonmutating set { start.storeBytes(of: UInt32(newValue), toByteOffset: 12, as: UInt32.self) }
     }
@@ -105,7 +107,7 @@ struct Page {
     }
 
     /// One owner less; the last one frees the page and lets go of what it refers to.
-    func release() {
+    package func release() {
         let before = owners.pointee.wrappingSubtract(1, ordering: .acquiringAndReleasing).oldValue
         check(before > 0, "a page is released once per owner")
         if before > 1 { return }
@@ -130,7 +132,7 @@ struct Page {
     }
 
     /// Whether this stands for no page.
-    @inline(__always) var isNone: Bool { start == Page.none.start }
+    @inlinable @inline(__always) var isNone: Bool { start == Page.none.start }
 
     /// Whether both are the same allocation.
     @inline(__always) func isSame(_ other: Page) -> Bool { start == other.start }
@@ -146,7 +148,7 @@ struct Page {
     }
 
     /// The bytes of a blob.
-    var blobBytes: ByteView { ByteView(start: UnsafeRawPointer(start) + Page.headerBytes, count: count) }
+    @inlinable var blobBytes: ByteView { ByteView(start: UnsafeRawPointer(start) + Page.headerBytes, count: count) }
 
     /// Bytes of this page and all that it refers to, shared or not.
     var totalBytes: Int {

@@ -5,7 +5,7 @@ import Base
 /// The place is guessed from the first and the last key, as if the keys between were evenly spread: hashes are, so the guess is a
 /// few places off, and the search touches one or two lines of the cache instead of one for each step of a binary search. Where they are
 /// not (scores), what is left after some steps is searched in halves.
-@inline(__always)
+@inlinable @inline(__always)
 func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride: Int) -> Int {
     check(count >= 0 && stride >= 8, "keys have room")
     if count == 0 { return 0 }
@@ -36,8 +36,8 @@ func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride:
 }
 
 /// The same, where the answer is from `low` to `high`.
-@inline(never)
-private func halved(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
+@usableFromInline @inline(never)
+func halved(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
     check(low <= high, "a search goes on where something is left")
     var (low, high) = (low, high)
     while low < high {

@@ -7,6 +7,10 @@ package struct StreamPending: Equatable, Sendable {
     /// Milliseconds since 1970.
     package var deliveryTime: Int64
     package var deliveryCount: Int64
+
+    package init(consumer: UInt64, deliveryTime: Int64, deliveryCount: Int64) {
+        (self.consumer, self.deliveryTime, self.deliveryCount) = (consumer, deliveryTime, deliveryCount)
+    }
 }
 
 /// A consumer of a group.
@@ -208,7 +212,7 @@ package struct StreamGroup {
     }
 
     /// Adds a consumer whose name is new.
-    func addConsumer(named name: ByteView, seenTime: Int64, activeTime: Int64 = -1) -> StreamConsumer {
+    package func addConsumer(named name: ByteView, seenTime: Int64, activeTime: Int64 = -1) -> StreamConsumer {
         let consumer = StreamConsumer(number: nextConsumer, seenTime: seenTime, activeTime: activeTime)
         nextConsumer += 1
         add(consumer, named: name)
@@ -216,7 +220,7 @@ package struct StreamGroup {
     }
 
     /// Notes the times of a consumer.
-    func put(_ consumer: StreamConsumer, named name: ByteView) {
+    package func put(_ consumer: StreamConsumer, named name: ByteView) {
         let value = (consumer.number.littleEndian, consumer.seenTime.littleEndian, consumer.activeTime.littleEndian)
         withUnsafeBytes(of: value) { value in
             _ = change(.consumers) { $0.put(StreamGroup.key(name), KeyedElement(name), value: ByteView(value)) }
@@ -224,7 +228,7 @@ package struct StreamGroup {
     }
 
     /// Removes a consumer and what is pending for it; returns how many entries that were, nil where there is no such consumer.
-    func removeConsumer(named name: ByteView) -> Int? {
+    package func removeConsumer(named name: ByteView) -> Int? {
         guard let consumer = consumer(named: name) else { return nil }
         let pending = pendingCount(of: consumer)
         forEachOwned(consumer) { id in
@@ -269,7 +273,7 @@ package struct StreamGroup {
     }
 
     /// The first pending entry with this ID or a greater one.
-    func firstPending(from id: StreamID) -> (id: StreamID, pending: StreamPending)? {
+    package func firstPending(from id: StreamID) -> (id: StreamID, pending: StreamPending)? {
         let pending = tree(.pending)
         let rank = id.withSequence { pending.rank(of: id.milliseconds, $0).rank }
         if rank == pending.count { return nil }
@@ -278,7 +282,7 @@ package struct StreamGroup {
     }
 
     /// The greatest ID that is pending.
-    var lastPendingID: StreamID? {
+    package var lastPendingID: StreamID? {
         let pending = tree(.pending)
         if pending.count == 0 { return nil }
         let (leaf, index) = pending.entry(at: pending.count - 1)
@@ -303,7 +307,7 @@ package struct StreamGroup {
     }
 
     /// Makes an entry pending, or changes what is known of it; `old` is what was known so far (`pending(_:)`).
-    func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
+    package func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
         let value = (pending.consumer.littleEndian, pending.deliveryTime.littleEndian, pending.deliveryCount.littleEndian)
         let put = withUnsafeBytes(of: value) { value in
             id.withSequence { sequence in
@@ -318,7 +322,7 @@ package struct StreamGroup {
     }
 
     /// Forgets an entry; false where it is not pending.
-    func removePending(_ id: StreamID) -> Bool {
+    package func removePending(_ id: StreamID) -> Bool {
         var consumer: UInt64?
         let removed = id.withSequence { sequence in
             change(.pending) { tree in
@@ -331,7 +335,7 @@ package struct StreamGroup {
     }
 
     /// Forgets a pending entry, of which `old` was known.
-    func removePending(_ id: StreamID, _ old: StreamPending) {
+    package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only what is pending is forgotten")
         disown(id, old.consumer)

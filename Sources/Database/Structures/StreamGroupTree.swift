@@ -1,7 +1,7 @@
 import Base
 
 /// The groups of a stream in the order of their names: a counted tree whose leaves are one group each.
-struct StreamGroupTree {
+package struct StreamGroupTree {
     /// Nil where there are no groups.
     private var tree: CountedTree?
     /// Bytes of all groups.
@@ -22,7 +22,7 @@ struct StreamGroupTree {
 
     func release() { tree?.root.release() }
 
-    var count: Int { tree?.count ?? 0 }
+    package var count: Int { tree?.count ?? 0 }
 
     // MARK: Finding
 
@@ -76,8 +76,8 @@ struct StreamGroupTree {
     // MARK: Changing
 
     /// A group that is being changed: `finish` counts what has become of it.
-    struct Edit {
-        let group: StreamGroup
+    package struct Edit {
+        package let group: StreamGroup
         fileprivate let bytes: Int
         fileprivate let elements: Int
     }

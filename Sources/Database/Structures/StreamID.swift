@@ -2,11 +2,11 @@ import Base
 import RESP
 
 /// The name of a stream's entry: a time in milliseconds and a number among the entries of that millisecond. IDs only grow.
-package struct StreamID: Comparable, Hashable, Sendable {
-    package var milliseconds: UInt64
-    package var sequence: UInt64
+@usableFromInline package struct StreamID: Comparable, Hashable, Sendable {
+    @usableFromInline package var milliseconds: UInt64
+    @usableFromInline package var sequence: UInt64
 
-    @inline(__always)
+    @inlinable @inline(__always)
     package init(milliseconds: UInt64, sequence: UInt64) {
         self.milliseconds = milliseconds
         self.sequence = sequence
@@ -17,7 +17,7 @@ package struct StreamID: Comparable, Hashable, Sendable {
     /// The last ID there is.
     package static let last = StreamID(milliseconds: .max, sequence: .max)
 
-    @inline(__always)
+    @inlinable @inline(__always)
     package static func < (a: StreamID, b: StreamID) -> Bool {
         a.milliseconds != b.milliseconds ? a.milliseconds < b.milliseconds : a.sequence < b.sequence
     }
@@ -35,8 +35,8 @@ package struct StreamID: Comparable, Hashable, Sendable {
     }
 
     /// Calls `body` with the text `milliseconds-sequence`, made on the stack.
-    @inline(__always)
-    func withText<Result>(_ body: (ByteView) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package func withText<Result>(_ body: (ByteView) -> Result) -> Result {
         withUnsafeTemporaryAllocation(byteCount: StreamID.textBytesMax, alignment: 8) { space in
             guard let base = space.baseAddress else { return body(.empty) }
             var start = StreamID.textBytesMax
@@ -49,10 +49,10 @@ package struct StreamID: Comparable, Hashable, Sendable {
     }
 
     /// Two numbers of up to 20 digits and a hyphen, rounded up.
-    private static let textBytesMax = 48
+    @inlinable static var textBytesMax: Int { 48 }
 
-    @inline(__always)
-    private static func prepend(_ value: UInt64, to base: UnsafeMutableRawPointer, _ start: inout Int) {
+    @inlinable @inline(__always)
+    static func prepend(_ value: UInt64, to base: UnsafeMutableRawPointer, _ start: inout Int) {
         var rest = value
         repeat {
             let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)
@@ -79,10 +79,10 @@ package struct StreamID: Comparable, Hashable, Sendable {
 
 extension StreamID {
     /// What the text of an ID said.
-    struct Parsed {
-        var id: StreamID
+    package struct Parsed {
+        package var id: StreamID
         /// Whether it was `milliseconds-*`, which leaves the sequence number to the stream.
-        var lacksSequence = false
+        package var lacksSequence = false
     }
 
     /// Longer texts are no IDs.
@@ -94,7 +94,7 @@ extension StreamID {
     ///   - missingSequence: the sequence number where the text has none.
     ///   - allowsEnds: whether `-` and `+` stand for the least and the last ID.
     ///   - allowsStar: whether `milliseconds-*` is allowed.
-    static func parse(
+    package static func parse(
         _ text: ByteView, missingSequence: UInt64 = 0, allowsEnds: Bool = false, allowsStar: Bool = false
     ) -> Parsed? {
         if let plain = plain(text) { return Parsed(id: plain) }

@@ -15,12 +15,12 @@ import RESP
 /// Layout behind the page header (count = entries that are alive): 16 tail (UInt32), 20 tombstones (UInt32), 24 base (two
 /// UInt64), 40 number of shared fields (UInt32), 44 where entries begin (UInt32), 48 first entry that is alive (UInt32), 52
 /// nothing, 56 on: elements, room.
-struct StreamNode {
+package struct StreamNode {
     var page: Page
 
     static let dataOffset = 56
     /// The most bytes of fields and values of one entry, as in Redis.
-    static let entryBytesMax = 1 << 30
+    package static let entryBytesMax = 1 << 30
 
     @inline(__always) init(page: Page) { self.page = page }
 
@@ -339,14 +339,14 @@ struct StreamNode {
 }
 
 /// One entry of a stream, as it lies in its node; valid until the next change.
-struct StreamEntry {
+package struct StreamEntry {
     let node: StreamNode
-    let id: StreamID
+    package let id: StreamID
     /// Where it begins.
     let offset: Int
     /// Where its first field (or value, where fields are shared) begins.
     let content: Int
-    let fieldCount: Int
+    package let fieldCount: Int
     let flags: UInt8
 
     static let deletedFlag: UInt8 = 1
@@ -364,7 +364,7 @@ struct StreamEntry {
 
     /// Calls `body` with each field and its value.
     @inline(__always)
-    func forEachField(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
+    package func forEachField(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
         var field = sharesFields ? StreamNode.dataOffset : content
         var value = sharesFields ? content : fieldCount == 0 ? content : node.offset(after: content)
         for index in 0..<fieldCount {

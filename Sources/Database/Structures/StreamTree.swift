@@ -5,11 +5,11 @@ import RESP
 ///
 /// Appending costs O(1) in practice, as the way to the last node stays in the cache; finding an ID costs O(log n) and a walk
 /// through one node. Where nodes begin is part of the replicated state, because approximate trimming removes whole nodes.
-struct StreamTree {
+package struct StreamTree {
     /// The root is a node without entries where there are none.
     private(set) var tree: CountedTree
     /// Nodes with entries.
-    private(set) var nodeCount = 0
+    package private(set) var nodeCount = 0
     /// Bytes of the nodes as the allocator counts them.
     private(set) var bytes = 0
 
@@ -69,7 +69,7 @@ struct StreamTree {
     }
 
     /// The entry of an ID, where it is there; valid until the next change.
-    func find(_ id: StreamID) -> StreamEntry? { count == 0 ? nil : seek(id).node.find(id) }
+    package func find(_ id: StreamID) -> StreamEntry? { count == 0 ? nil : seek(id).node.find(id) }
 
     /// The ID of the first entry; nil where there is none.
     var firstID: StreamID? {
@@ -79,7 +79,7 @@ struct StreamTree {
     }
 
     /// The ID of the last entry; nil where there is none.
-    var lastID: StreamID? {
+    package var lastID: StreamID? {
         var last: StreamID?
         forEachReversed { entry in
             last = entry.id
@@ -90,7 +90,7 @@ struct StreamTree {
 
     /// Calls `body` with the entries from `start` to `end`, both included, until it answers false.
     @inline(__always)
-    func forEach(from start: StreamID = .zero, through end: StreamID = .last, _ body: (StreamEntry) -> Bool) {
+    package func forEach(from start: StreamID = .zero, through end: StreamID = .last, _ body: (StreamEntry) -> Bool) {
         if count == 0 || start > end { return }
         var (node, before) = seek(start)
         while true {
@@ -109,7 +109,7 @@ struct StreamTree {
 
     /// Calls `body` with the entries from `end` back to `start`, both included, until it answers false.
     @inline(__always)
-    func forEachReversed(from end: StreamID = .last, through start: StreamID = .zero, _ body: (StreamEntry) -> Bool) {
+    package func forEachReversed(from end: StreamID = .last, through start: StreamID = .zero, _ body: (StreamEntry) -> Bool) {
         if count == 0 || start > end { return }
         var (node, before) = seek(end)
         while true {
@@ -137,7 +137,7 @@ struct StreamTree {
     }
 
     /// Pages above the nodes.
-    var innerPageCount: Int { StreamTree.innerPages(tree.root) }
+    package var innerPageCount: Int { StreamTree.innerPages(tree.root) }
 
     private static func innerPages(_ page: Page) -> Int {
         guard page.kind == .inner else { return 0 }
@@ -237,7 +237,7 @@ struct StreamTree {
     }
 
     /// What trimming leaves.
-    enum TrimGoal {
+    package enum TrimGoal {
         /// So many entries.
         case count(Int)
         /// Entries with this ID or a greater one.

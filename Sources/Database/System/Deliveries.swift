@@ -74,7 +74,7 @@ package final class Deliveries {
     }
 
     /// Has the audience write a line into its log, where the script is one of its clients' (`owner` is nil for a read).
-    func log(level: Int, _ text: ByteView, by owner: NodeID?) {
+    package func log(level: Int, _ text: ByteView, by owner: NodeID?) {
         guard let audience, owner == nil || owner == audience.owner else { return }
         let start = bytes.count
         bytes.append(text.slice(0, min(text.count, 1024)))
@@ -82,7 +82,7 @@ package final class Deliveries {
     }
 
     /// Tells what a script of one of the audience's clients has called (`owner` is nil for a read).
-    func called(_ command: Command, _ words: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
+    package func called(_ command: Command, _ words: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
         guard let audience, owner == nil || owner == audience.owner else { return }
         let start = bytes.count
         if showsCalls && command.flags.isDisjoint(with: [.admin, .skipMonitor]) {
@@ -142,7 +142,7 @@ package final class Deliveries {
     }
 
     /// Tells that users have changed: once for several changes that follow each other.
-    func accessChanged() {
+    package func accessChanged() {
         if case .accessChanged = list.last { return }
         if audience != nil { list.append(.accessChanged) }
     }

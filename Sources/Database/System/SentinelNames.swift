@@ -2,17 +2,17 @@ import Base
 
 /// `sentinel-master-names`: the names by which clients of Sentinel know the cluster. They are told nothing under another name, as two sets of data that such
 /// clients keep apart by names would become one.
-enum SentinelNames {
-    static let parameter: StaticString = "sentinel-master-names"
+package enum SentinelNames {
+    package static let parameter: StaticString = "sentinel-master-names"
     /// Until somebody sets others: the name of Redis's own examples.
     static let first = ["mymaster"]
     private static let namesMax = 16
     private static let bytesMax = 1024
-    static let objection =
+    package static let objection =
         "sentinel-master-names has 1 to \(namesMax) names of printable characters, and at most \(bytesMax) bytes"
 
     /// The names, which stand between blanks; nil where they are none.
-    static func names(_ text: ByteView) -> [String]? {
+    package static func names(_ text: ByteView) -> [String]? {
         if text.count > bytesMax || !text.array.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) { return nil }
         let names = text.text.split(separator: " ").map(String.init)
         return names.isEmpty || names.count > namesMax ? nil : names
@@ -21,7 +21,7 @@ enum SentinelNames {
 
 extension Execution {
     /// Sets the names that a text has.
-    func setSentinelNames(_ text: ByteView) {
+    package func setSentinelNames(_ text: ByteView) {
         let names = SentinelNames.names(text) ?? SentinelNames.first
         if names == SentinelNames.first {
             removeRecord(.sentinelNames, .empty)

@@ -1,7 +1,7 @@
 import Base
 
 /// What a system record is about. Raw values are part of the format of stored states.
-enum SystemRecordKind: UInt8, CaseIterable {
+package enum SystemRecordKind: UInt8, CaseIterable {
     /// A command that waits for data.
     case waiter = 1
     /// What was popped for a client that has not confirmed it.
@@ -41,20 +41,20 @@ extension Execution {
     /// Sets a record, whatever was there.
     ///
     /// - Parameter deadline: when it expires, in milliseconds since 1970 (`systemRecordExpired`).
-    func setRecord(_ kind: SystemRecordKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
+    package func setRecord(_ kind: SystemRecordKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
         let stamp = stamp()
         system.setString(recordKey(kind, key), value, form: .plain, deadline: deadline.map { .at($0) } ?? .none, stamp: stamp)
     }
 
     /// The value of a record, valid until the next change; nil where there is none.
-    func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
+    package func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
 
     /// A record with its deadline, which may have come.
     func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(recordKey(kind, key)) }
 
     /// Removes a record; false where there is none.
     @discardableResult
-    func removeRecord(_ kind: SystemRecordKind, _ key: ByteView) -> Bool {
+    package func removeRecord(_ kind: SystemRecordKind, _ key: ByteView) -> Bool {
         let key = recordKey(kind, key)
         if system.find(key) == nil { return false }
         _ = stamp()
@@ -62,7 +62,7 @@ extension Execution {
     }
 
     /// Calls `body` with every record of a kind, in an order that means nothing: key, value, deadline.
-    func forEachRecord(_ kind: SystemRecordKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
+    package func forEachRecord(_ kind: SystemRecordKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
         if system.count == 0 { return }
         system.forEachSubtable { subtable in
             for index in 0..<Subtable.slots {

@@ -11,7 +11,7 @@ extension CommandTable {
             if command.body != nil { text.append(text: " \(command.fullName) \(command.arity) \(command.scope.rawValue)") }
             for subcommand in command.subcommands { describe(subcommand) }
         }
-        for command in commands.sorted(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) { describe(command) }
+        for command in commands.ordered(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) { describe(command) }
         return hash(text.view, seed: 0)
     }
 }

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Synchronization
 
 /// What a request's words mean.
 package enum CommandResolution {
@@ -18,9 +19,6 @@ package enum CommandResolution {
 /// Found by the bytes of its name in any case, without an allocation: an open-addressed table over the packed, lower-cased
 /// bytes (names have at most 24).
 package final class CommandTable: Sendable {
-    /// The table of this build.
-    package static let standard = CommandTable(families: CommandTable.families)
-
     /// Commands without their subcommands, in the order of their families.
     package let commands: [Command]
     /// Number of commands and subcommands; every `Command.index` is below it.
@@ -30,9 +28,18 @@ package final class CommandTable: Sendable {
     private let whole: CommandTable?
     /// For containers, by `Command.index`: their subcommands.
     private let subcommandMaps: [NameMap?]
+    /// Makes what runs the scripts of a state machine with these commands.
+    let makeScriptRunner: @Sendable (Execution) -> any ScriptRunner
+    /// Made once, as every state that is loaded or read back needs them: the tables of versions, and the users of a new state.
+    private let versions = Mutex<[UInt8: CommandTable]>([:])
+    private let users = Mutex<Users?>(nil)
 
-    /// Makes a table of some families of definitions. Names must differ.
-    package init(families: [[CommandDefinition]]) {
+    /// Makes a table of some families of definitions. Names must differ. That of the server is `standard`, in the module `Commands`.
+    package init(
+        families: [[CommandDefinition]],
+        makeScriptRunner: @escaping @Sendable (Execution) -> any ScriptRunner = { _ in fatalError("this table has no scripts") }
+    ) {
+        self.makeScriptRunner = makeScriptRunner
         var index = 0
         var commands: [Command] = []
         for family in families {
@@ -56,19 +63,28 @@ package final class CommandTable: Sendable {
             map.flatMap { _ in table.commands.first { $0.index == index }.map { NameMap($0.subcommands, at: version) } }
         }
         whole = table
+        makeScriptRunner = table.makeScriptRunner
     }
+
+    /// The commands of all versions.
+    package var all: CommandTable { whole ?? self }
 
     /// What a cluster of this version has of these commands.
     func at(_ version: ClusterVersion) -> CommandTable {
-        let all = whole ?? self
-        let place = Int(version.rawValue)
-        return all === CommandTable.standard && place < CommandTable.standardAt.count
-            ? CommandTable.standardAt[place] : all.narrowed(to: version)
+        all.versions.withLock { versions in
+            let table = versions[version.rawValue] ?? all.narrowed(to: max(version, .first))
+            versions[version.rawValue] = table
+            return table
+        }
     }
 
-    /// Made once: every state that is loaded or read back needs some.
-    private static let standardAt = (0...ClusterVersion.newest.rawValue).map {
-        standard.narrowed(to: max(ClusterVersion(rawValue: $0), .first))
+    /// The users of a state in which none was set.
+    var firstUsers: Users {
+        users.withLock { users in
+            let first = users ?? Users(table: self)
+            users = first
+            return first
+        }
     }
 
     private func narrowed(to version: ClusterVersion) -> CommandTable {
@@ -128,7 +144,7 @@ package final class CommandTable: Sendable {
     }
 
     /// Redis's error for a wrong number of arguments. What is wrong with EXEC ends the transaction.
-    static func wrongArgumentCount(_ fullName: String, _ reply: ReplyWriter) {
+    package static func wrongArgumentCount(_ fullName: String, _ reply: ReplyWriter) {
         let prefix = fullName == "exec" ? "EXECABORT Transaction discarded because of:" : "ERR"
         reply.error(text: "\(prefix) wrong number of arguments for '\(fullName)' command")
     }
@@ -169,7 +185,7 @@ package final class CommandTable: Sendable {
     }
 
     /// Appends bytes as C's `%.*s` prints them: up to a zero byte.
-    static func append(_ bytes: ByteView, max: Int, to text: ByteBuffer) {
+    package static func append(_ bytes: ByteView, max: Int, to text: ByteBuffer) {
         let shown = bytes.slice(0, min(max, bytes.count))
         text.append(shown.slice(0, shown.firstIndex(of: 0) ?? shown.count))
     }

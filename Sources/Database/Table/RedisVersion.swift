@@ -3,5 +3,5 @@ package enum RedisVersion {
     /// As HELLO and INFO tell it.
     package static let text = "7.2.4"
     /// As scripts compare it: a byte for each part.
-    static let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
+    package static let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
 }

@@ -27,7 +27,7 @@ extension Execution {
     }
 
     /// KV.ONCE, with the id and the command in `arguments`.
-    func carryOutOnce() {
+    package func carryOutOnce() {
         let id = arguments[1]
         if let objection = Execution.objection(toID: id) { return reply.error(objection) }
         if isOnceAtWork { return reply.error("ERR KV.ONCE can't stand within another, nothing was executed") }

@@ -13,7 +13,7 @@ extension Execution {
     static let watchedBytesMax = 64 << 20
 
     /// WATCH, for the keys in `arguments`.
-    func watchArguments() {
+    package func watchArguments() {
         if item.kind == .transaction { return reply.error("ERR WATCH inside MULTI is not allowed") }
         let client = item.client
         let watcher = watches.watcher(client)
@@ -85,7 +85,7 @@ extension Execution {
 
     /// Ends what a client watches; says whether all of it is as it was. A client that watches nothing has lost nothing.
     @discardableResult
-    func stopWatching(_ client: ClientReference) -> Bool {
+    package func stopWatching(_ client: ClientReference) -> Bool {
         guard let watcher = watches.watcher(client) else { return true }
         let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isAsItWas)
         if watcher.isBroken && watcher.keys.isEmpty {

@@ -27,7 +27,7 @@ struct OnceRecords: SystemTable {
         execution.forEachRecord(kind) { id, value, _ in
             found.append((value.integer(at: 16, as: UInt64.self), id.array, id.count + value.count))
         }
-        found.sort { $0.sequence < $1.sequence }
+        found = found.ordered { $0.sequence < $1.sequence }
         for one in found { one.id.withView { execution.onceWindow.add(one.sequence, $0, bytes: one.bytes) } }
     }
 

@@ -74,7 +74,7 @@ final class WatchTable {
 
     /// The clients of a node's runs before one, in their order.
     func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
-        watchers.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.sorted()
+        watchers.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
     }
 
     /// Breaks those who watch a key that has changed, where `isChange` agrees.
@@ -103,7 +103,7 @@ final class WatchTable {
     /// Those that broke since the last call, in the order of the clients.
     func takeBroken() -> [Watcher] {
         if broken.isEmpty { return [] }
-        let taken = broken.sorted { $0.client < $1.client }
+        let taken = broken.ordered { $0.client < $1.client }
         broken.removeAll()
         return taken
     }

@@ -20,13 +20,15 @@ package struct AccessOptions: Sendable {
     package static let fileBytesMax = 2 * Users.bytesMax
 
     /// Makes the users of a file the first ones; throws what is wrong with it.
-    package mutating func begin(withUsers text: [UInt8], path: String) throws {
-        firstUsers = try text.withView { try Users(text: $0, path: path) }
+    package mutating func begin(withUsers text: [UInt8], path: String, commands: CommandTable) throws {
+        firstUsers = try text.withView { try Users(text: $0, path: path, table: commands) }
         filePath = path
     }
 
     /// Gives `default` its first password.
-    package mutating func begin(withPassword password: [UInt8]) { firstUsers = password.withView { Users(password: $0) } }
+    package mutating func begin(withPassword password: [UInt8], commands: CommandTable) {
+        firstUsers = password.withView { Users(password: $0, table: commands) }
+    }
 }
 
 /// What a driver is to do with the file of users. It answers with `NodeEvent.usersFile`.

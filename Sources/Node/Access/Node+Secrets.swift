@@ -9,7 +9,7 @@ extension Node {
 
     /// Indices of the arguments that are names and passwords of users, in their order. They are shown and kept nowhere.
     func secretArguments(_ index: Int, _ arguments: Arguments) -> [Int] {
-        guard mayHoldSecrets[index], case .command(let command) = CommandTable.standard.resolve(arguments) else { return [] }
+        guard mayHoldSecrets[index], case .command(let command) = options.commands.resolve(arguments) else { return [] }
         func behind(_ words: [StaticString], count: Int = 1) -> [Int] {
             (2..<max(2, arguments.count)).filter { place in
                 (max(1, place - count)..<place).contains { before in words.contains { arguments[before].equalsIgnoringCase($0) } }
@@ -18,7 +18,7 @@ extension Node {
         switch (localCommands[index], command.access) {
         case (.auth, _): return Array(1..<arguments.count)
         case (.hello, _): return behind(["auth"], count: 2)
-        case (.migrate, _): return (behind(["auth"]) + behind(["auth2"], count: 2)).sorted()
+        case (.migrate, _): return (behind(["auth"]) + behind(["auth2"], count: 2)).ordered()
         case (.configSet, _), (_, .setParameter):
             return behind(["requirepass", AccessParameters.passwordHash, "masterauth", "masteruser"])
         case (_, .setUser): return Array(2..<arguments.count)
@@ -30,8 +30,8 @@ extension Node {
     /// Whether the command within KV.ONCE or ACL DRYRUN is of those with passwords, whether or not its words fit.
     private func wrapsSecrets(_ command: Command, _ arguments: Arguments) -> Bool {
         let first = command.access == .once ? 2 : 3
-        guard let outer = CommandTable.standard.find(arguments[first]), first + 1 < arguments.count else { return false }
-        let inner = CommandTable.standard.find(arguments[first + 1], in: outer) ?? outer
+        guard let outer = options.commands.find(arguments[first]), first + 1 < arguments.count else { return false }
+        let inner = options.commands.find(arguments[first + 1], in: outer) ?? outer
         return mayHoldSecrets[inner.index] && inner.access != .setParameter && (inner.access != .once || command.access == .once)
     }
 

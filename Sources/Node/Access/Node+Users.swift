@@ -63,7 +63,7 @@ extension Node {
                 closing.append(connection)
             }
         }
-        for connection in closing.sorted(by: { $0.id < $1.id }) { closeAfterOutput(connection) }
+        for connection in closing.ordered(by: { $0.id < $1.id }) { closeAfterOutput(connection) }
         if access.hasBegun { warnIfOpen() }
     }
 

@@ -83,7 +83,7 @@ extension Node {
     }
 
     func clientList(_ connection: ClientConnection) {
-        var wanted = clients.values.sorted { $0.id < $1.id }
+        var wanted = clients.values.ordered { $0.id < $1.id }
         if arguments.count >= 4 && arguments[2].equalsIgnoringCase("id") {
             var ids: [UInt64] = []
             for index in 3..<arguments.count {
@@ -131,7 +131,7 @@ extension Node {
             return replyError(connection, "ERR No such user '\(String(decoding: name, as: UTF8.self))'")
         }
         var killed = 0
-        for victim in clients.values.sorted(by: { $0.id < $1.id }) where !victim.isClosing {
+        for victim in clients.values.ordered(by: { $0.id < $1.id }) where !victim.isClosing {
             if filter.skipsCaller && victim === connection { continue }
             if let name = filter.user, name != userName(of: victim) { continue }
             if !filter.matches(victim) || filter.type.map({ $0 != type(of: victim) }) ?? false { continue }

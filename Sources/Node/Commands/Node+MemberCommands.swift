@@ -13,7 +13,7 @@ extension Node {
         let certain = raft.configuration(at: raft.commitIndex)
         let newest = raft.configuration
         let ownHost = ClientAddress.host(of: connection.localAddress)
-        let members = Set(certain.members + newest.members).sorted()
+        let members = Set(certain.members + newest.members).ordered()
         let writer = connection.writer
         writer.array(members.count)
         for member in members {

@@ -141,7 +141,7 @@ extension Node {
     }
 
     private func clusterLinks(_ connection: ClientConnection) {
-        let open = links.values.filter { $0.isOpen && $0.peer != nil }.sorted { $0.id < $1.id }
+        let open = links.values.filter { $0.isOpen && $0.peer != nil }.ordered { $0.id < $1.id }
         let writer = connection.writer
         writer.array(open.count)
         for link in open {

@@ -55,7 +55,7 @@ extension Node {
 
     /// KV.SNAPSHOT LIST: of each snapshot, oldest first, what STATUS begins with.
     func snapshotList(_ connection: ClientConnection) {
-        let items = archive.items.sorted { $0.id < $1.id }
+        let items = archive.items.ordered { $0.id < $1.id }
         connection.writer.array(items.count)
         for item in items {
             let fields = summary(of: item)

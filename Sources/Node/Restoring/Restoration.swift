@@ -51,7 +51,7 @@ package struct Restoration {
         scriptStretch: Int = NodeOptions.usualScriptStretch,
         faults: RestorationFaults = []
     ) throws(RestorationError) {
-        let parts = parts.sorted { $0.part.run.node < $1.part.run.node }
+        let parts = parts.ordered { $0.part.run.node < $1.part.run.node }
         if parts.isEmpty { throw .noParts }
         if manifest.outcome == .aborted || manifest.outcome == .unknown { throw .worthless(manifest.id, manifest.outcome) }
         missing = Restoration.missing(manifest, parts)
@@ -79,7 +79,7 @@ package struct Restoration {
     private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) -> [NodeID] {
         let there = parts.map(\.part.run.node)
         let named = manifest.parts.map(\.run.node).filter { !there.contains($0) }
-        return (manifest.missing.map(\.node) + named).sorted()
+        return (manifest.missing.map(\.node) + named).ordered()
     }
 
     /// Refuses parts that do not belong together. Parts that are known to be missing are not named again.

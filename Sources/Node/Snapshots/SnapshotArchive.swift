@@ -36,7 +36,7 @@ struct SnapshotArchive {
 
     /// What is on the disk at the start of a run. Files are not opened but manifests, which are small.
     mutating func recover(_ names: [FileName], size: (FileName) -> Int?, manifest: (FileName) -> SnapshotManifest?, now: Now) {
-        for name in names.sorted(by: { $0.text < $1.text }) {
+        for name in names.ordered(by: { $0.text < $1.text }) {
             if let unfinished = SnapshotFile.unfinished(name) { toDiscard.append(unfinished) }
             guard let file = SnapshotFile(name) else { continue }
             switch file {
@@ -54,7 +54,7 @@ struct SnapshotArchive {
             }
         }
         for index in items.indices { items[index].isOfEarlierRun = true }
-        items.sort { $0.id < $1.id }
+        items = items.ordered { $0.id < $1.id }
         trim()
     }
 

@@ -17,9 +17,10 @@ package struct SnapshotPartFile {
         private var loader: StateFileLoader
 
         /// - Parameter file: what messages call it.
-        package init(file: String, clusterID: ClusterID, nodeID: NodeID?) {
+        package init(file: String, clusterID: ClusterID, nodeID: NodeID?, commands: CommandTable) {
             loader = StateFileLoader(
-                file: file, kind: .snapshotPart, others: [.group, .channels], clusterID: clusterID, nodeID: nodeID)
+                file: file, kind: .snapshotPart, others: [.group, .channels], clusterID: clusterID, nodeID: nodeID,
+                commands: commands)
         }
 
         /// Takes the next bytes.

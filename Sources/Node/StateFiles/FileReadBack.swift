@@ -32,13 +32,14 @@ final class FileReadBack {
 
     /// - Parameter keeps: whether the state is put together.
     init(
-        _ name: FileName, byteCount: Int, kind: StateFileKind = .state, keeps: Bool, clusterID: ClusterID, nodeID: NodeID
+        _ name: FileName, byteCount: Int, kind: StateFileKind = .state, keeps: Bool, options: NodeOptions
     ) {
         self.name = name
         self.byteCount = byteCount
         loader = StateFileLoader(
-            file: name.text, kind: kind, others: kind == .state ? [] : [.group, .channels, .manifest], clusterID: clusterID,
-            nodeID: nodeID, keeps: keeps)
+            file: name.text, kind: kind, others: kind == .state ? [] : [.group, .channels, .manifest],
+            clusterID: options.clusterID,
+            nodeID: options.id, commands: options.commands, keeps: keeps)
     }
 
     /// What is to be read next; nil where enough has come, or is on its way.
@@ -131,7 +132,6 @@ extension Group {
     /// A file of this node, to be read back.
     func readBack(_ writer: StateFileWriter, keeps: Bool = false) -> FileReadBack {
         FileReadBack(
-            writer.name, byteCount: writer.byteCount, kind: writer.header.kind, keeps: keeps, clusterID: node.options.clusterID,
-            nodeID: node.id)
+            writer.name, byteCount: writer.byteCount, kind: writer.header.kind, keeps: keeps, options: node.options)
     }
 }

@@ -86,7 +86,7 @@ extension Group {
         guard let last = machine.lastApplied(of: node.id), last.incarnation == node.incarnation else { return }
         let blocked = node.clients.values.filter { ($0.isBlocked || $0.claimed != nil) && !node.stillWaits($0) }.map(
             \.id.rawValue)
-        let waiting = Set(proposals.connections(through: last.number) + blocked).sorted()
+        let waiting = Set(proposals.connections(through: last.number) + blocked).ordered()
         var closed = 0
         for number in waiting {
             guard let connection = node.clients[number], !connection.isClosing else { continue }
@@ -133,6 +133,6 @@ extension ProposalQueue {
                 }
             }
         }
-        return found.sorted()
+        return found.ordered()
     }
 }

@@ -21,10 +21,10 @@ package struct StateFileLoader {
     ///   - keeps: whether the state is put together. If not, it takes the memory of its largest element.
     package init(
         file: String, kind: StateFileKind = .state, others: [StateFileSection] = [], clusterID: ClusterID, nodeID: NodeID?,
-        keeps: Bool = true
+        commands: CommandTable, keeps: Bool = true
     ) {
         reader = StateFileReader(file: file, kind: kind, clusterID: clusterID, nodeID: nodeID)
-        database = StateLoader(keeps: keeps)
+        database = StateLoader(table: commands, keeps: keeps)
         self.others = others
     }
 

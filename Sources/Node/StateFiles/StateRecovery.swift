@@ -9,6 +9,7 @@ struct StateRecovery {
     private let source: any RecoverySource
     private let identity: NodeIdentity
     private let group: GroupID
+    private let commands: CommandTable
     private let report: (Int, Int) -> Void
     /// The state after `file`, or nil without one.
     private(set) var machine: StateMachine?
@@ -25,10 +26,14 @@ struct StateRecovery {
     /// What is left of files that were never finished.
     private(set) var unfinished: [FileName] = []
 
-    init(_ source: any RecoverySource, identity: NodeIdentity, group: GroupID, progress: @escaping (Int, Int) -> Void) {
+    init(
+        _ source: any RecoverySource, identity: NodeIdentity, group: GroupID, commands: CommandTable,
+        progress: @escaping (Int, Int) -> Void
+    ) {
         self.source = source
         self.identity = identity
         self.group = group
+        self.commands = commands
         report = progress
     }
 
@@ -42,8 +47,8 @@ struct StateRecovery {
                 unfinished.append(name)
             }
         }
-        names.sort { $0.index > $1.index }
-        unfinished.sort { $0.text < $1.text }
+        names = names.ordered { $0.index > $1.index }
+        unfinished = unfinished.ordered { $0.text < $1.text }
         for (name, index) in names {
             do throws(StorageError) {
                 files.insert(try machine == nil ? load(name, index) : readHeader(name, index), at: 0)
@@ -75,7 +80,7 @@ struct StateRecovery {
 
     private mutating func load(_ name: FileName, _ index: LogIndex) throws(StorageError) -> StateFile {
         let found = try readHeader(name, index)
-        var loader = StateFileLoader(file: name.text, clusterID: identity.clusterID, nodeID: identity.nodeID)
+        var loader = StateFileLoader(file: name.text, clusterID: identity.clusterID, nodeID: identity.nodeID, commands: commands)
         let buffer = ByteBuffer(capacity: StateRecovery.pieceBytes)
         var offset = 0
         while offset < found.byteCount {

@@ -128,7 +128,7 @@ extension Node {
     func invalidateAll() {
         if caches.clientCount == 0 { return }
         caches.keys.removeAll()
-        for connection in clients.values.sorted(by: { $0.id < $1.id }) {
+        for connection in clients.values.ordered(by: { $0.id < $1.id }) {
             guard let tracking = connection.tracking else { continue }
             invalidate(connection, tracking) { $0.null() }
         }

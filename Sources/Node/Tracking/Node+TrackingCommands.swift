@@ -132,7 +132,7 @@ extension Node {
             tracking.prefixes.append(prefix)
             caches.prefixes.add(prefix, connection.id.rawValue)
         }
-        tracking.prefixes.sort { $0.lexicographicallyPrecedes($1) }
+        tracking.prefixes = tracking.prefixes.ordered { $0.lexicographicallyPrecedes($1) }
     }
 
     /// Ends tracking for a connection that is closed, or wants it no more. What it has read stays in the table until it changes.

@@ -129,7 +129,7 @@ struct TrackedPrefixes {
         }
         if !all[index].clients.contains(client) {
             all[index].clients.append(client)
-            all[index].clients.sort()
+            all[index].clients = all[index].clients.ordered()
         }
     }
 
@@ -154,7 +154,7 @@ struct TrackedPrefixes {
         for index in all.indices where !all[index].changes.isEmpty {
             var prefix = all[index]
             all[index].changes.removeAll()
-            let order = prefix.changes.indices.sorted {
+            let order = prefix.changes.indices.ordered {
                 let order = compare(prefix.changes[$0].key, prefix.changes[$1].key)
                 return order == 0 ? $0 > $1 : order < 0
             }

@@ -18,7 +18,7 @@ struct ClusterPicture {
             ("term", .number(Int64(clamping: raft.term.rawValue))),
             ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
             ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.votersAtHand))),
-            ("warning", .text(node.storageWarning)), ("nodes", .list(raft.configuration.members.sorted().map(member))),
+            ("warning", .text(node.storageWarning)), ("nodes", .list(raft.configuration.members.ordered().map(member))),
             ("snapshots", .list(node.archive.items.suffix(10).reversed().map(snapshot))),
         ])
     }
@@ -83,7 +83,7 @@ struct ClusterPicture {
             nodes += summary.sources.map { ($0.from, $0.end == .marker || $0.end == .opening ? "" : "no marker came") }
             channels = summary.incoming.map { ($0.from.node, node.id, $0.inFlight) }
         }
-        let lanes = nodes.sorted { $0.id < $1.id }.map {
+        let lanes = nodes.ordered { $0.id < $1.id }.map {
             ClusterPicture.object([("id", .number(Int64($0.id.rawValue))), ("problem", .text($0.problem))])
         }
         let flights = channels.filter { $0.frames > 0 }.map {

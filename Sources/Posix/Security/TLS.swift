@@ -45,9 +45,9 @@ package enum TLSRole: Equatable {
 /// What a certificate says.
 package struct Certificate: Sendable {
     /// The URIs among its alternative names.
-    var names: [String]
-    var notBefore: WallTime
-    var notAfter: WallTime
+    package var names: [String]
+    package var notBefore: WallTime
+    package var notAfter: WallTime
 }
 
 /// `TLSFiles` as they were when they were read. Sessions outlive it.
@@ -75,4 +75,4 @@ package protocol TLSSession: AnyObject {
 }
 
 /// Content of one record at most (RFC 8446, 5.1).
-let tlsRecordBytesMax = 16 << 10
+package let tlsRecordBytesMax = 16 << 10

@@ -4,29 +4,29 @@ import Base
 ///
 /// Bytes stay in their owner's buffer until the kernel has the whole record that carries them, as the other end can read nothing of half a
 /// record. So "consumed" means what it does without TLS: handovers and the limits of output rely on that.
-final class TLSStream {
-    let session: any TLSSession
+package final class TLSStream {
+    package let session: any TLSSession
     /// What the session has written and the socket has not taken.
-    let output: ByteBuffer
+    package let output: ByteBuffer
     /// Bytes at the front of the owner's buffer that are in `output`.
-    private(set) var sealedBytes = 0
+    package private(set) var sealedBytes = 0
     /// Of each record there: its content's length, and where it ends (`ByteBuffer.passed`).
     private var records = RingBuffer<(bytes: Int, end: Int)>()
     /// The owner waits to be told of room.
-    var isBlocked = false
+    package var isBlocked = false
     /// The owner knows that nothing more comes.
-    var isEndReported = false
+    package var isEndReported = false
 
     /// Encrypted ahead of the socket. With the records' own bytes it fits a buffer of 64 KiB.
     private static let sealedBytesMax = 3 * tlsRecordBytesMax
 
-    init(_ session: any TLSSession, output: ByteBuffer) {
+    package init(_ session: any TLSSession, output: ByteBuffer) {
         self.session = session
         self.output = output
     }
 
     /// Encrypts the next bytes of `buffer`, unless earlier ones still wait.
-    func seal(from buffer: ByteBuffer) throws(SecurityError) {
+    package func seal(from buffer: ByteBuffer) throws(SecurityError) {
         if buffer.count < sealedBytes { throw SecurityError("its output was dropped") }
         if sealedBytes > 0 { return }
         while sealedBytes < min(buffer.count, TLSStream.sealedBytesMax) {
@@ -38,7 +38,7 @@ final class TLSStream {
     }
 
     /// Takes out of `buffer` what has left `output`.
-    func consumeSent(from buffer: ByteBuffer) {
+    package func consumeSent(from buffer: ByteBuffer) {
         while let record = records.first, record.end <= output.passed {
             _ = records.popFirst()
             sealedBytes -= record.bytes

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import DistributedSnapshot
 import Foundation
 import Node
@@ -131,7 +132,7 @@ extension SnapshotTaker.Taken {
         guard let manifest = SnapshotManifest(decoding: content.view) else { throw TestFailure("the manifest can't be read") }
         let files = try parts.map { part in
             try part.withView { view in
-                var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster, nodeID: nil)
+                var loader = SnapshotPartFile.Loader(file: "part", clusterID: cluster, nodeID: nil, commands: .standard)
                 try loader.append(view)
                 return try loader.finish()
             }

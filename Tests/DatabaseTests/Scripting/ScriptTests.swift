@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Scripting
 
 /// Scripts and functions in the state machine. The replies are those of Redis 7.0.
 @Suite struct ScriptTests {
@@ -64,7 +65,7 @@ import Testing
         #expect(machine.run(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
         for _ in 0..<3 { #expect(eval(machine, "return 2") == ":2") }
         machine.machine.indexSystemRecords()
-        machine.machine.execution.scriptEngine = nil
+        machine.machine.execution.scriptRunner = nil
         expect(
             machine,
             [("evalsha \(hash.uppercased()) 0", ":1"), ("script exists \(hash) zz", "*2|:1|:0"), ("script flush", "+OK")])
@@ -97,7 +98,7 @@ import Testing
         // They keep their places in the order of the first machine.
         for number in stride(from: 0, to: 100, by: 2) { _ = both(["script", "load", "return \(number)"]) }
         machines[1].machine.indexSystemRecords()
-        machines[1].machine.execution.scriptEngine = nil
+        machines[1].machine.execution.scriptRunner = nil
         for number in 0..<100 { _ = both(["eval", "return 'new \(number)'", "0"]) }
         let hashes = (0..<ScriptShelf.evaluatedMax).map { number in
             String(decoding: Array("return \(number)".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
@@ -213,7 +214,7 @@ import Testing
                 ("fcall nope 0", "-ERR Function not found"),
             ])
         // Another node has the sources alone.
-        machine.machine.execution.scriptEngine = nil
+        machine.machine.execution.scriptRunner = nil
         expect(machine, [("fcall take 1 s 1", ":1")])
         let payload = machine.run(bytes: ["function", "dump"].map { Array($0.utf8) })
         let start = try #require(payload.firstIndex(of: 0x0A)) + 1

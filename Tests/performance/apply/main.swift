@@ -16,6 +16,7 @@
 //     drop          ends it: "bytes that it held"
 
 import Base
+import Commands
 import Database
 import Glibc
 import RESP

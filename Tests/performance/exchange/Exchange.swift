@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Consensus
 import Node
 import Storage
@@ -14,7 +15,7 @@ final class Exchange {
             let cluster = ClusterID(high: 1, low: 2)
             let members = (1...3).map { NodeOptions.Member(id: NodeID($0), address: "127.0.0.1:710\($0)") }
             node = try Node(
-                options: NodeOptions(id: NodeID(id), clusterID: cluster, members: members),
+                options: NodeOptions(id: NodeID(id), clusterID: cluster, members: members, commands: .standard),
                 identity: NodeIdentity(clusterID: cluster, nodeID: NodeID(id), salt: 7), recovering: EmptyDisk(), now: now,
                 entropy: UInt64(id), into: &effects)
         }

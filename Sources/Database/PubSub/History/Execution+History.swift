@@ -155,7 +155,7 @@ extension Execution {
         setRecord(.history, sequenceKey(0), value.view)
     }
 
-    func setHistoryLimits(_ limits: HistoryLimits) {
+    package func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
         historyLimits = limits
         if isSwitched { forgetHistory() }
@@ -165,7 +165,7 @@ extension Execution {
     private func forgetHistory() {
         var sequences: [UInt64] = []
         forEachRecord(.history) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian) }
-        for sequence in sequences.sorted() { removeRecord(.history, sequenceKey(sequence)) }
+        for sequence in sequences.ordered() { removeRecord(.history, sequenceKey(sequence)) }
         history = MessageHistory(seed: seed)
         history.forgottenThrough = changes + 1
         noteForgotten()

@@ -2,7 +2,7 @@ import Base
 import RESP
 
 /// What a subscriber has not got of a channel or pattern: the messages of some sequence numbers.
-struct MissedMessages {
+package struct MissedMessages {
     var kind: TopicKind
     var topic: [UInt8]
     /// It has got those up to here.
@@ -26,13 +26,13 @@ extension Execution {
 
     /// Sends a client what it has missed, in the order in which it was published, and before that where messages are gone. Nothing on nodes that
     /// don't have the client.
-    func send(_ missed: [MissedMessages], to client: ClientReference) {
+    package func send(_ missed: [MissedMessages], to client: ClientReference) {
         if missed.isEmpty { return }
         deliveries.note(awaitedBy: client.owner)
         if !deliveries.reaches(client) { return }
         var found: [FoundMessage] = []
         var hasGap = missed.indices.map { collect(missed[$0], $0, &found) }
-        found.sort { ($0.sequence, $0.index) < ($1.sequence, $1.index) }
+        found = found.ordered { ($0.sequence, $0.index) < ($1.sequence, $1.index) }
         var (first, bytes) = (found.count, 0)
         while first > 0 && bytes + found[first - 1].bytes <= HistoryLimits.returnBytesMax {
             first -= 1
@@ -65,7 +65,7 @@ extension Execution {
     }
 
     /// The offset of the next message of a channel.
-    func nextOffset(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
+    package func nextOffset(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
         (history.find(kind, name)?.lastOffset ?? history.forgottenThrough) + 1
     }
 
@@ -105,7 +105,7 @@ extension Execution {
 
     /// Where a subscriber goes on that says which message it wants next, and the offset of the first one that it gets. Nil where there is none of
     /// this offset yet.
-    func missed(of name: ByteView, from offset: UInt64) -> (missed: MissedMessages?, next: UInt64)? {
+    package func missed(of name: ByteView, from offset: UInt64) -> (missed: MissedMessages?, next: UInt64)? {
         guard let channel = history.find(.channel, name) else {
             let next = nextOffset(.channel, name)
             if offset > next { return nil }

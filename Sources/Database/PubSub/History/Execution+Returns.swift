@@ -181,7 +181,7 @@ extension Execution {
     // MARK: coming back
 
     /// Where a client that has just subscribed goes on; nil where it is nobody's successor.
-    func takeUp(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
+    package func takeUp(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
         guard !historyLimits.isOff, let name = listenerNames.name(of: client) else { return nil }
         if let known = record(.departure, departureKey(kind, topic, name)) {
             let sequence = known.integer(at: 0, as: UInt64.self)

@@ -1,11 +1,11 @@
 /// How much of each channel is kept for subscribers that come back: parameters of the cluster. Where one is 0, nothing is.
-struct HistoryLimits: Equatable {
+package struct HistoryLimits: Equatable {
     var messages = 1000
     /// Of the messages of one channel, with their names.
     var bytes = 1 << 20
     var seconds = 300
 
-    var isOff: Bool { messages == 0 || bytes == 0 || seconds == 0 }
+    package var isOff: Bool { messages == 0 || bytes == 0 || seconds == 0 }
 
     /// Bytes of all channels.
     static let allBytesMax = 64 << 20

@@ -20,7 +20,7 @@ struct HistoryRecords: SystemTable {
     var fits: Bool {
         channels.values.allSatisfy { places in
             // What was kept last has the highest number, offsets are dense, and a channel that rests has nothing else.
-            let places = places.sorted { $0.sequence < $1.sequence }
+            let places = places.ordered { $0.sequence < $1.sequence }
             if places.contains(where: \.rests) { return places.count == 1 }
             return places.indices.allSatisfy { $0 == 0 || places[$0].offset == places[$0 - 1].offset + 1 }
         }
@@ -37,7 +37,7 @@ struct HistoryRecords: SystemTable {
                 sequences.append(sequence)
             }
         }
-        for sequence in sequences.sorted() {
+        for sequence in sequences.ordered() {
             guard let kept = execution.keptMessage(sequence) else { return }
             let channel = execution.history.channel(kept.kind, kept.name)
             if kept.form == .resting {

@@ -27,7 +27,7 @@ struct ListenerNames {
 
     /// The clients of a node's runs before one, ascending.
     func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
-        names.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.sorted()
+        names.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
     }
 }
 

@@ -87,7 +87,7 @@ struct MessageHistory {
                 next = channel.next
             }
         }
-        return found.sorted { $0.name.lexicographicallyPrecedes($1.name) }
+        return found.ordered { $0.name.lexicographicallyPrecedes($1.name) }
     }
 
     // MARK: messages

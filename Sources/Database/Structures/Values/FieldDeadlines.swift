@@ -2,20 +2,20 @@ import Base
 
 /// When single fields of a hash expire. Whoever looks at the hash first says what time it is (`shownTime`); fields whose deadline
 /// has come by then are as good as gone, until the end of an entry removes them.
-final class FieldDeadlines {
+@usableFromInline package final class FieldDeadlines {
     /// Fields in the order of their deadlines, which stand where a sorted set has scores: milliseconds since 1970, exact in a double.
-    private let order: SortedSetValue
+    @usableFromInline let order: SortedSetValue
     /// The seed of the hashes.
-    private let seed: UInt64
+    @usableFromInline let seed: UInt64
     /// The soonest deadline; the largest number where there is none.
-    @exclusivity(unchecked) private(set) var soonest = Int64.max
+    @usableFromInline @exclusivity(unchecked) private(set) var soonest = Int64.max
     /// The log's time by which fields are shown.
-    @exclusivity(unchecked) private(set) var shownTime = Int64.min
+    @usableFromInline @exclusivity(unchecked) private(set) var shownTime = Int64.min
     /// The stored ranks of the fields that are shown, where they were asked for.
     private var shownRanks: [Int]?
 
     /// The latest deadline of a field, in milliseconds since 1970: the year 4199, as in Redis 7.4.
-    static let deadlineMax: Int64 = 0x3FFF_FFFF_FFFF
+    package static let deadlineMax: Int64 = 0x3FFF_FFFF_FFFF
     private static let limits = CollectionLimits()
 
     init(seed: UInt64) {
@@ -50,7 +50,7 @@ final class FieldDeadlines {
     // MARK: asking
 
     /// When a field expires; nil where it does not.
-    func deadline(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
+    @inlinable func deadline(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
 
     /// Says what time it is.
     func show(at time: Int64) {
@@ -60,10 +60,10 @@ final class FieldDeadlines {
     }
 
     /// Whether any field's deadline has come.
-    @inline(__always) var hidesFields: Bool { soonest <= shownTime }
+    @inlinable @inline(__always) var hidesFields: Bool { soonest <= shownTime }
 
     /// Whether a field's deadline has come.
-    func isExpired(_ field: ByteView) -> Bool { deadline(of: field).map { $0 <= shownTime } ?? false }
+    @inlinable func isExpired(_ field: ByteView) -> Bool { deadline(of: field).map { $0 <= shownTime } ?? false }
 
     /// Fields whose deadline has come.
     var expiredCount: Int { hidesFields ? order.count(below: Double(shownTime), orEqual: true) : 0 }

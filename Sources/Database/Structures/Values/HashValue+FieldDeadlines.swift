@@ -3,7 +3,7 @@ import Base
 // Deadlines of single fields (HEXPIRE and its like).
 extension HashValue {
     /// The deadlines, where they hide any field now.
-    @inline(__always)
+    @inlinable @inline(__always)
     var hiding: FieldDeadlines? {
         guard let deadlines, deadlines.hidesFields else { return nil }
         return deadlines
@@ -25,10 +25,10 @@ extension HashValue {
     }
 
     /// When a field that is there expires; nil where it does not.
-    func deadline(ofField field: ByteView) -> Int64? { deadlines?.deadline(of: field) }
+    package func deadline(ofField field: ByteView) -> Int64? { deadlines?.deadline(of: field) }
 
     /// Gives a field that is there a deadline, in milliseconds since 1970.
-    func setDeadline(_ deadline: Int64, ofField field: ByteView, seed: UInt64, now: Int64) {
+    package func setDeadline(_ deadline: Int64, ofField field: ByteView, seed: UInt64, now: Int64) {
         let deadlines = self.deadlines ?? FieldDeadlines(seed: seed)
         deadlines.show(at: now)
         deadlines.set(field, to: deadline)
@@ -36,7 +36,7 @@ extension HashValue {
     }
 
     /// Drops a field's deadline; false where it had none.
-    func dropDeadline(ofField field: ByteView) -> Bool {
+    package func dropDeadline(ofField field: ByteView) -> Bool {
         guard let deadlines, deadlines.remove(field) else { return false }
         if deadlines.count == 0 { self.deadlines = nil }
         return true

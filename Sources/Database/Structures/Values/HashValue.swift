@@ -2,13 +2,13 @@ import Base
 
 /// A hash: fields with values. Small: a packed list of fields and values in the order in which they came ("listpack"). Large: a
 /// table in the order of the fields' hashes ("hashtable").
-package final class HashValue: CollectionValue {
+@usableFromInline package final class HashValue: CollectionValue {
     /// A packed list, or the root of a table. Owned.
-    @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
     /// Bytes of fields and values with their slots, in a table.
     @exclusivity(unchecked) private var tableBytes = 0
     /// The deadlines of single fields; nil where none has one.
-    @exclusivity(unchecked) var deadlines: FieldDeadlines?
+    @usableFromInline @exclusivity(unchecked) var deadlines: FieldDeadlines?
 
     /// An empty hash, to be filled at once.
     package override init() {
@@ -56,7 +56,7 @@ package final class HashValue: CollectionValue {
 
     package override class var type: ValueType { .hash }
 
-    @inline(__always) var isPacked: Bool { page.kind == .packedList }
+    @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
     /// Fields that are kept, those that are expired but not yet removed included.
     @inline(__always) var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
@@ -105,7 +105,7 @@ package final class HashValue: CollectionValue {
 
     /// The value of a field, nil when it is not there. Valid until the next change.
     @inline(__always)
-    func value(of field: ByteView, seed: UInt64) -> PackedElement? {
+    package func value(of field: ByteView, seed: UInt64) -> PackedElement? {
         if let hiding, hiding.isExpired(field) { return nil }
         if isPacked {
             let list = PackedList(page: page)
@@ -117,8 +117,8 @@ package final class HashValue: CollectionValue {
     }
 
     /// Calls `body` with each field and its value.
-    @inline(__always)
-    func forEach(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
+    @inlinable @inline(__always)
+    package func forEach(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
         guard let hiding else { return forEachStored(body) }
         forEachStored { field, value in
             if !field.withBytes({ hiding.isExpired($0) }) { body(field, value) }
@@ -126,7 +126,7 @@ package final class HashValue: CollectionValue {
     }
 
     /// As `forEach`, with the fields that are expired but not yet removed.
-    @inline(__always)
+    @inlinable @inline(__always)
     func forEachStored(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
         if isPacked {
             let list = PackedList(page: page)
@@ -145,7 +145,7 @@ package final class HashValue: CollectionValue {
     }
 
     /// As `forEachStored(_:)`, from field `rank` on, until `body` answers false.
-    func forEachStored(from rank: Int, _ body: (_ field: PackedElement, _ value: PackedElement) -> Bool) {
+    @inlinable func forEachStored(from rank: Int, _ body: (_ field: PackedElement, _ value: PackedElement) -> Bool) {
         if isPacked {
             let list = PackedList(page: page)
             var position = list.position(ofIndex: 2 * rank)
@@ -162,7 +162,7 @@ package final class HashValue: CollectionValue {
     }
 
     /// Field `rank` of the hash's order, and its value.
-    func entry(at rank: Int) -> (field: PackedElement, value: PackedElement) {
+    package func entry(at rank: Int) -> (field: PackedElement, value: PackedElement) {
         check(rank >= 0 && rank < count, "a field is named by a rank that exists")
         if let hiding { return storedEntry(at: hiding.storedRank(rank, in: self)) }
         return storedEntry(at: rank)
@@ -180,7 +180,9 @@ package final class HashValue: CollectionValue {
     }
 
     /// One step of HSCAN: everything at once while it is packed.
-    func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, PackedElement) -> Void) -> UInt64 {
+    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, PackedElement) -> Void)
+        -> UInt64
+    {
         if isPacked {
             forEach(body)
             return 0
@@ -201,14 +203,14 @@ package final class HashValue: CollectionValue {
     }
 
     /// Leaves the small form where one of the arguments to come is too long for it.
-    func prepare(forBytes bytes: Int, seed: UInt64, limits: CollectionLimits) {
+    package func prepare(forBytes bytes: Int, seed: UInt64, limits: CollectionLimits) {
         if isPacked && !fits(bytes, limits) { convert(seed: seed) }
     }
 
     /// Sets a field; true when it is new. Neither view may lie in this hash. Its deadline goes with the value before, but where
     /// `keepsDeadline` (counting up is no new value).
     @inline(__always)
-    func set(
+    package func set(
         _ field: ByteView, to value: ByteView, seed: UInt64, limits: CollectionLimits, keepsDeadline: Bool = false
     ) -> Bool {
         let wasExpired = deadlines != nil && overwritten(field, keepsDeadline: keepsDeadline)
@@ -259,7 +261,7 @@ package final class HashValue: CollectionValue {
 
     /// Removes a field; false when it was not there.
     @inline(__always)
-    func remove(_ field: ByteView, seed: UInt64) -> Bool {
+    package func remove(_ field: ByteView, seed: UInt64) -> Bool {
         if deadlines != nil, !mayRemove(field) { return false }
         return removeStored(field, seed: seed)
     }

@@ -1,12 +1,12 @@
 import Base
 
 /// A list. Small: one packed list ("listpack"). Large: packed chunks in a counted tree ("quicklist").
-package final class ListValue: CollectionValue {
+@usableFromInline package final class ListValue: CollectionValue {
     /// Which end.
-    package enum End { case head, tail }
+    @usableFromInline package enum End { case head, tail }
 
     /// A packed list, or the root of a chunked one. Owned.
-    @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
     /// Bytes of all entries of a chunked list.
     @exclusivity(unchecked) private var chunkedBytes = 0
 
@@ -55,9 +55,9 @@ package final class ListValue: CollectionValue {
 
     package override class var type: ValueType { .list }
 
-    @inline(__always) var isPacked: Bool { page.kind == .packedList }
+    @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
-    package override var count: Int { CountedTree.total(page) }
+    @usableFromInline package override var count: Int { CountedTree.total(page) }
 
     package override var memoryBytes: Int {
         isPacked ? allocatedBytes(page.capacity) : CollectionValue.objectBytes + chunkedBytes + chunkedBytes / 32
@@ -89,8 +89,8 @@ package final class ListValue: CollectionValue {
 
     // MARK: Reading
 
-    @inline(__always)
-    private func locate(_ index: Int) -> (chunk: PackedList, index: Int) {
+    @inlinable @inline(__always)
+    func locate(_ index: Int) -> (chunk: PackedList, index: Int) {
         if isPacked { return (PackedList(page: page), index) }
         let (leaf, inside) = CountedTree(root: page).locate(index)
         return (PackedList(page: leaf), inside)
@@ -98,15 +98,15 @@ package final class ListValue: CollectionValue {
 
     /// The element at `index`, `0 ..< count`; valid until the next change.
     @inline(__always)
-    func element(at index: Int) -> PackedElement {
+    package func element(at index: Int) -> PackedElement {
         check(index >= 0 && index < count, "an element is named by an index that exists")
         let (chunk, inside) = locate(index)
         return chunk.element(at: chunk.position(ofIndex: inside))
     }
 
     /// Calls `body` with up to `limit` elements from `index` on, until it answers false.
-    @inline(__always)
-    func forEach(from index: Int = 0, limit: Int = .max, _ body: (PackedElement) -> Bool) {
+    @inlinable @inline(__always)
+    package func forEach(from index: Int = 0, limit: Int = .max, _ body: (PackedElement) -> Bool) {
         var index = index
         var left = min(limit, count - index)
         while left > 0 {
@@ -123,7 +123,7 @@ package final class ListValue: CollectionValue {
     }
 
     /// Calls `body` with the elements from `index` backwards, until it answers false.
-    func forEachReversed(from index: Int, _ body: (PackedElement) -> Bool) {
+    @inlinable package func forEachReversed(from index: Int, _ body: (PackedElement) -> Bool) {
         var index = index
         while index >= 0 {
             let (chunk, inside) = locate(index)
@@ -139,7 +139,7 @@ package final class ListValue: CollectionValue {
     // MARK: Changing (elements may not lie in this list)
 
     /// Becomes chunked where `elements` more elements of `bytes` bytes in all are too much for one packed list.
-    func prepare(forElements elements: Int, bytes: Int, limits: CollectionLimits) {
+    package func prepare(forElements elements: Int, bytes: Int, limits: CollectionLimits) {
         if !isPacked { return }
         let list = PackedList(page: page)
         let limit = ListChunkLimit(limits)
@@ -168,7 +168,7 @@ package final class ListValue: CollectionValue {
 
     /// Becomes packed again where everything fits well into one packed list: half of the limit, so that it does not go to
     /// and fro.
-    func shrink(limits: CollectionLimits) {
+    package func shrink(limits: CollectionLimits) {
         if isPacked || page.level > 1 || count == 0 { return }
         let limit = ListChunkLimit(limits)
         if limit.isExceeded(bytes: (chunkedBytes + PackedList.frameBytes) * 2, count: count * 2) { return }
@@ -182,7 +182,7 @@ package final class ListValue: CollectionValue {
 
     /// Inserts an element in front of element `index`; `index == count` appends.
     @inline(__always)
-    func insert(_ element: PackedElement, at index: Int, limits: CollectionLimits) {
+    package func insert(_ element: PackedElement, at index: Int, limits: CollectionLimits) {
         if isPacked {
             var list = PackedList(page: page)
             list.makeUnique()
@@ -198,7 +198,7 @@ package final class ListValue: CollectionValue {
 
     /// Adds an element at an end.
     @inline(__always)
-    func push(_ element: PackedElement, _ end: End, limits: CollectionLimits) {
+    package func push(_ element: PackedElement, _ end: End, limits: CollectionLimits) {
         let body = PackedEntry.bodyBytes(element)
         if isPacked {
             var list = PackedList(page: page)
@@ -216,7 +216,7 @@ package final class ListValue: CollectionValue {
     }
 
     /// Puts another element in the place of element `index`.
-    func set(_ index: Int, to element: PackedElement, limits: CollectionLimits) {
+    package func set(_ index: Int, to element: PackedElement, limits: CollectionLimits) {
         if isPacked {
             var list = PackedList(page: page)
             list.makeUnique()
@@ -232,7 +232,7 @@ package final class ListValue: CollectionValue {
 
     /// Removes `elements` elements from `index` on. The form stays; see `shrink`.
     @inline(__always)
-    func remove(from index: Int, count elements: Int = 1, limits: CollectionLimits) {
+    package func remove(from index: Int, count elements: Int = 1, limits: CollectionLimits) {
         check(index >= 0 && elements >= 0 && index + elements <= count, "only elements that exist are removed")
         if elements == 0 { return }
         if isPacked {

@@ -2,14 +2,14 @@ import Base
 
 /// What a set holds, to be read where it lies: an integer set, a packed list, or the root of a table. Nothing is opened and no reference
 /// counted for it: it is valid until the set's next change, and as long as somebody has the set.
-struct SetContent {
-    let page: Page
+@usableFromInline package struct SetContent {
+    @usableFromInline let page: Page
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) init(page: Page) { self.page = page }
 
     /// Of an entry that holds a set.
     @inline(__always)
-    init(of entry: StoredKey) {
+    package init(of entry: StoredKey) {
         check(entry.holds(.set), "only a set has a set's page")
         self.page =
             entry.barePage
@@ -17,7 +17,7 @@ struct SetContent {
             ._withUnsafeGuaranteedRef { unsafeDowncast($0, to: SetValue.self).page }
     }
 
-    @inline(__always) var encoding: SetValue.Encoding {
+    @inlinable @inline(__always) package var encoding: SetValue.Encoding {
         switch page.kind {
         case .integerSet: .intset
         case .packedList: .listpack
@@ -26,14 +26,14 @@ struct SetContent {
     }
 
     /// Number of members.
-    @inline(__always) var count: Int { CountedTree.total(page) }
+    @inline(__always) package var count: Int { CountedTree.total(page) }
 
     /// Whether both are the same set's, or share all that they hold.
-    @inline(__always) func isSame(_ other: SetContent) -> Bool { page.isSame(other.page) }
+    @inline(__always) package func isSame(_ other: SetContent) -> Bool { page.isSame(other.page) }
 
     /// Whether a member is there.
     @inline(__always)
-    func contains(_ member: PackedElement, seed: UInt64) -> Bool {
+    package func contains(_ member: PackedElement, seed: UInt64) -> Bool {
         switch encoding {
         case .intset:
             return SetContent.integer(of: member).map { IntegerSet(page: page).contains($0) } ?? false
@@ -53,8 +53,8 @@ struct SetContent {
     }
 
     /// Calls `body` with the members in the set's order, until it answers false.
-    @inline(__always)
-    func forEach(_ body: (PackedElement) -> Bool) {
+    @inlinable @inline(__always)
+    package func forEach(_ body: (PackedElement) -> Bool) {
         switch encoding {
         case .intset:
             let set = IntegerSet(page: page)

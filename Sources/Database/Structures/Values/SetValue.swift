@@ -2,17 +2,17 @@ import Base
 
 /// A set. Small: sorted integers ("intset") where all members are integers, or a packed list in the order in which they came
 /// ("listpack"). Large: a table in the order of the members' hashes ("hashtable").
-package final class SetValue: CollectionValue {
+@usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
-    @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
     /// Bytes of members with their slots, in a table.
     @exclusivity(unchecked) private var tableBytes = 0
 
     /// The encodings of sets.
-    enum Encoding { case intset, listpack, hashtable }
+    @usableFromInline package enum Encoding { case intset, listpack, hashtable }
 
     /// An empty set in one of the forms, to be filled at once.
-    init(_ encoding: Encoding) {
+    package init(_ encoding: Encoding) {
         switch encoding {
         case .intset: page = IntegerSet().page
         case .listpack: page = PackedList(room: 0).page
@@ -22,7 +22,7 @@ package final class SetValue: CollectionValue {
     }
 
     /// An empty set in the form that suits a first member and how many are to come.
-    convenience init(for member: ByteView, sizeHint: Int, limits: CollectionLimits) {
+    package convenience init(for member: ByteView, sizeHint: Int, limits: CollectionLimits) {
         if sizeHint <= limits.setIntegers && PackedElement.canonicalInteger(member) != nil {
             self.init(.intset)
         } else {
@@ -69,7 +69,7 @@ package final class SetValue: CollectionValue {
 
     package override class var type: ValueType { .set }
 
-    @inline(__always) var encoding: Encoding { content.encoding }
+    @inlinable @inline(__always) var encoding: Encoding { content.encoding }
 
     package override var count: Int { CountedTree.total(page) }
 
@@ -114,15 +114,15 @@ package final class SetValue: CollectionValue {
     // MARK: Reading
 
     /// What the set holds, to be read until its next change, and while somebody has the set.
-    @inline(__always) var content: SetContent { SetContent(page: page) }
+    @inlinable @inline(__always) package var content: SetContent { SetContent(page: page) }
 
     /// Whether a member is there.
     @inline(__always)
-    func contains(_ member: PackedElement, seed: UInt64) -> Bool { content.contains(member, seed: seed) }
+    package func contains(_ member: PackedElement, seed: UInt64) -> Bool { content.contains(member, seed: seed) }
 
     /// Calls `body` with the members in the set's order, until it answers false.
-    @inline(__always)
-    func forEach(_ body: (PackedElement) -> Bool) { content.forEach(body) }
+    @inlinable @inline(__always)
+    package func forEach(_ body: (PackedElement) -> Bool) { content.forEach(body) }
 
     /// As `forEach(_:)`, from member `rank` on.
     func forEach(from rank: Int, _ body: (PackedElement) -> Bool) {
@@ -143,7 +143,7 @@ package final class SetValue: CollectionValue {
     }
 
     /// Member `rank` of the set's order; valid until the next change.
-    func member(at rank: Int) -> PackedElement {
+    package func member(at rank: Int) -> PackedElement {
         check(rank >= 0 && rank < count, "a member is named by a rank that exists")
         switch encoding {
         case .intset:
@@ -158,7 +158,7 @@ package final class SetValue: CollectionValue {
     }
 
     /// One step of SSCAN: everything at once while it is small.
-    func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement) -> Void) -> UInt64 {
+    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement) -> Void) -> UInt64 {
         if encoding != .hashtable {
             forEach { member in
                 body(member)
@@ -174,7 +174,7 @@ package final class SetValue: CollectionValue {
     // MARK: Changing (members may not lie in this set)
 
     /// Becomes a table where `sizeHint` members are to come and that is too many for the small form.
-    func prepare(sizeHint: Int, seed: UInt64, limits: CollectionLimits) {
+    package func prepare(sizeHint: Int, seed: UInt64, limits: CollectionLimits) {
         switch encoding {
         case .intset where sizeHint > limits.setIntegers: convertToTable(seed: seed)
         case .listpack where sizeHint > limits.setEntries: convertToTable(seed: seed)
@@ -184,7 +184,7 @@ package final class SetValue: CollectionValue {
 
     /// Adds a member; false when it was there.
     @inline(__always)
-    func add(_ member: PackedElement, seed: UInt64, limits: CollectionLimits) -> Bool {
+    package func add(_ member: PackedElement, seed: UInt64, limits: CollectionLimits) -> Bool {
         switch encoding {
         case .hashtable: return member.withBytes { addToTable($0, seed: seed) }
         case .intset: return addToIntegers(member, seed, limits)
@@ -244,7 +244,7 @@ package final class SetValue: CollectionValue {
 
     /// Removes a member; false when it was not there.
     @inline(__always)
-    func remove(_ member: PackedElement, seed: UInt64) -> Bool {
+    package func remove(_ member: PackedElement, seed: UInt64) -> Bool {
         switch encoding {
         case .intset:
             var set = IntegerSet(page: page)
@@ -271,7 +271,7 @@ package final class SetValue: CollectionValue {
 
     /// Removes member `rank` of the set's order.
     @inline(__always)
-    func remove(at rank: Int) {
+    package func remove(at rank: Int) {
         check(rank >= 0 && rank < count, "a member is named by a rank that exists")
         switch encoding {
         case .intset:
@@ -295,7 +295,7 @@ package final class SetValue: CollectionValue {
     }
 
     /// Becomes an integer set where all members are integers and they are few enough.
-    func becomeIntegersIfPossible(limits: CollectionLimits) {
+    package func becomeIntegersIfPossible(limits: CollectionLimits) {
         if encoding == .intset || count > min(limits.setIntegers, 1 << 30) { return }
         var set = IntegerSet()
         var isPossible = true

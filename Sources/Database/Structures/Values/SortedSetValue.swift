@@ -4,11 +4,11 @@ import Base
 /// name "skiplist" as it stands where Redis has one.
 ///
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
-package final class SortedSetValue: CollectionValue {
+@usableFromInline package final class SortedSetValue: CollectionValue {
     /// A packed list, or the root of the order. Owned.
-    @exclusivity(unchecked) private var page: Page
+    @usableFromInline @exclusivity(unchecked) var page: Page
     /// The root of the large form's index by member; none in the small form. Owned.
-    @exclusivity(unchecked) private var indexPage = Page.none
+    @usableFromInline @exclusivity(unchecked) var indexPage = Page.none
     /// Bytes of the large form's members.
     @exclusivity(unchecked) private var indexBytes = 0
 
@@ -19,7 +19,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// An empty sorted set in the form that suits what is to come.
-    convenience init(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
+    package convenience init(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
         self.init()
         prepare(sizeHint: sizeHint, memberBytesMax: memberBytesMax, seed: seed, limits: limits)
     }
@@ -68,10 +68,10 @@ package final class SortedSetValue: CollectionValue {
 
     package override class var type: ValueType { .sortedSet }
 
-    @inline(__always) var isPacked: Bool { indexPage.isNone }
-    @inline(__always) var list: PackedList { PackedList(page: page) }
+    @inlinable @inline(__always) package var isPacked: Bool { indexPage.isNone }
+    @inlinable @inline(__always) var list: PackedList { PackedList(page: page) }
 
-    package override var count: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
+    @usableFromInline package override var count: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
     package override var memoryBytes: Int {
         if isPacked { return allocatedBytes(page.capacity) }
@@ -121,31 +121,31 @@ package final class SortedSetValue: CollectionValue {
         return withUnsafeBytes(of: score.bitPattern.littleEndian) { body(PackedElement(raw: ByteView($0))) }
     }
 
-    @inline(__always)
-    private static func score(_ element: PackedElement) -> Double {
+    @inlinable @inline(__always)
+    static func score(_ element: PackedElement) -> Double {
         element.isInteger ? Double(element.integer) : Double(bitPattern: element.bytes.integer(at: 0, as: UInt64.self))
     }
 
-    @inline(__always)
-    private func packedScore(behind position: Int) -> Double {
+    @inlinable @inline(__always)
+    func packedScore(behind position: Int) -> Double {
         SortedSetValue.score(list.element(at: list.position(after: position)))
     }
 
     // MARK: Reading
 
-    @inline(__always)
-    private func table(seed: UInt64) -> OrderedTable { OrderedTable(order: page, index: indexPage, seed: seed) }
+    @inlinable @inline(__always)
+    func table(seed: UInt64) -> OrderedTable { OrderedTable(order: page, index: indexPage, seed: seed) }
 
     /// The score of a member, nil when it is not there.
-    @inline(__always)
-    func score(of member: ByteView, seed: UInt64) -> Double? {
+    @inlinable @inline(__always)
+    package func score(of member: ByteView, seed: UInt64) -> Double? {
         if !isPacked { return table(seed: seed).score(of: member) }
         guard let position = list.find(PackedElement(member), from: list.first, skipping: 1) else { return nil }
         return packedScore(behind: position)
     }
 
     /// The rank and score of a member, nil when it is not there.
-    func rank(of member: ByteView, seed: UInt64) -> (rank: Int, score: Double)? {
+    package func rank(of member: ByteView, seed: UInt64) -> (rank: Int, score: Double)? {
         if !isPacked {
             let table = self.table(seed: seed)
             guard let score = table.score(of: member) else { return nil }
@@ -163,7 +163,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Number of members with a score less than `score`, or not greater where `orEqual`.
-    func count(below score: Double, orEqual: Bool) -> Int {
+    package func count(below score: Double, orEqual: Bool) -> Int {
         if !isPacked {
             let key = OrderedTable.key(score)
             // No score's key is the largest number, so there is always a next one.
@@ -193,7 +193,7 @@ package final class SortedSetValue: CollectionValue {
 
     /// Calls `body` with the members whose scores are `low` or greater, and less than `high`, ascending, until it answers false.
     @inline(__always)
-    func forEach(fromScore low: Double, below high: Double, _ body: (PackedElement, Double) -> Bool) {
+    package func forEach(fromScore low: Double, below high: Double, _ body: (PackedElement, Double) -> Bool) {
         if !isPacked {
             let tree = KeyedTree(root: page)
             let end = OrderedTable.key(high)
@@ -215,13 +215,13 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Number of members less than `member`, or not greater where `orEqual`, where all have the same score.
-    func count(belowMember member: ByteView, orEqual: Bool) -> Int {
+    package func count(belowMember member: ByteView, orEqual: Bool) -> Int {
         let (rank, isEqual) = rank(amongEqual: member)
         return isEqual && orEqual ? rank + 1 : rank
     }
 
     /// Number of members less than `member`, and whether it is there, where all have the same score.
-    func rank(amongEqual member: ByteView) -> (rank: Int, isEqual: Bool) {
+    package func rank(amongEqual member: ByteView) -> (rank: Int, isEqual: Bool) {
         if count == 0 { return (0, false) }
         if !isPacked { return KeyedTree(root: page).rank(of: CountedTree.firstKey(page), member) }
         let list = self.list
@@ -237,7 +237,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// The member at `rank` and its score; valid until the next change.
-    func entry(at rank: Int) -> (member: PackedElement, score: Double) {
+    package func entry(at rank: Int) -> (member: PackedElement, score: Double) {
         check(rank >= 0 && rank < count, "a member is named by a rank that exists")
         if isPacked {
             let position = list.position(ofIndex: 2 * rank)
@@ -248,8 +248,8 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Calls `body` with up to `limit` members from `rank` on, ascending, until it answers false.
-    @inline(__always)
-    func forEach(from rank: Int = 0, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
+    @inlinable @inline(__always)
+    package func forEach(from rank: Int = 0, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
         if isPacked {
             var position = list.position(ofIndex: 2 * min(rank, count))
             var left = limit
@@ -267,7 +267,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Calls `body` with up to `limit` members from `rank` on, descending, until it answers false.
-    func forEachReversed(from rank: Int, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
+    @inlinable package func forEachReversed(from rank: Int, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
         if rank < 0 { return }
         if isPacked {
             var position = list.position(ofIndex: 2 * (rank + 1))
@@ -286,7 +286,8 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// One step of ZSCAN: everything at once while it is small.
-    func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, Double) -> Void) -> UInt64 {
+    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, Double) -> Void) -> UInt64
+    {
         if isPacked {
             forEach { member, score in
                 body(member, score)
@@ -303,14 +304,14 @@ package final class SortedSetValue: CollectionValue {
     // MARK: Changing (members may not lie in this value)
 
     /// Becomes large where so many members, or such long ones, are to come.
-    func prepare(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
+    package func prepare(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
         if !isPacked { return }
         if sizeHint > limits.sortedSetEntries || memberBytesMax > limits.sortedSetValueBytes { convert(seed: seed) }
     }
 
     /// Gives a member a score; `old` is its score so far (`score(of:)`), nil where it is new.
     @inline(__always)
-    func put(_ member: ByteView, score: Double, old: Double?, seed: UInt64, limits: CollectionLimits) {
+    package func put(_ member: ByteView, score: Double, old: Double?, seed: UInt64, limits: CollectionLimits) {
         check(!score.isNaN, "a score is a number")
         if !isPacked { return putInTable(member, score, old, seed) }
         if let old {
@@ -383,7 +384,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Removes a member; false when it was not there (or, in a large set, where it should have the lowest score of all, but has not).
-    func remove(_ member: ByteView, seed: UInt64, hasFirstScore: Bool = false) -> Bool {
+    package func remove(_ member: ByteView, seed: UInt64, hasFirstScore: Bool = false) -> Bool {
         if !isPacked {
             var table = self.table(seed: seed)
             let removed = table.remove(member, hasFirstScore: hasFirstScore)
@@ -403,7 +404,7 @@ package final class SortedSetValue: CollectionValue {
     }
 
     /// Removes `members` members from `rank` on.
-    func remove(fromRank rank: Int, count members: Int, seed: UInt64) {
+    package func remove(fromRank rank: Int, count members: Int, seed: UInt64) {
         check(rank >= 0 && members >= 0 && rank + members <= count, "only members that exist are removed")
         if members == 0 { return }
         if !isPacked {

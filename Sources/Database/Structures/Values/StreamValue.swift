@@ -5,7 +5,7 @@ import RESP
 ///
 /// What a state file or a dump needs is walked through in order with `forEachNode`, `forEachGroup` and the functions of
 /// `StreamGroup`, and put together again with `init(position:)`, `add(node:)` and `addGroup`.
-package final class StreamValue: CollectionValue {
+@usableFromInline package final class StreamValue: CollectionValue {
     /// What a stream knows of itself besides its entries.
     package struct Position: Equatable, Sendable {
         /// The first entry that is there; 0-0 where there is none.
@@ -20,8 +20,8 @@ package final class StreamValue: CollectionValue {
         package init() {}
     }
 
-    @exclusivity(unchecked) private(set) var entries: StreamTree
-    @exclusivity(unchecked) private(set) var groups: StreamGroupTree
+    @exclusivity(unchecked) package private(set) var entries: StreamTree
+    @exclusivity(unchecked) package private(set) var groups: StreamGroupTree
     @exclusivity(unchecked) package private(set) var position = Position()
     /// The state machine's count of changes when the groups last changed aside of the content: for open records. Not replicated.
     @exclusivity(unchecked) var asideVersion: UInt64 = 0
@@ -107,7 +107,7 @@ package final class StreamValue: CollectionValue {
 
     /// Appends an entry with an ID greater than the last one, of the fields and values that the arguments from `first` on are.
     @inline(__always)
-    func append(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, limits: CollectionLimits) {
+    package func append(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, limits: CollectionLimits) {
         check(id > position.lastID, "IDs grow")
         entries.append(id, arguments, from: first, limits: limits)
         position.entriesAdded &+= 1
@@ -116,7 +116,7 @@ package final class StreamValue: CollectionValue {
     }
 
     /// Removes an entry; false where it is not there.
-    func remove(_ id: StreamID) -> Bool {
+    package func remove(_ id: StreamID) -> Bool {
         if !entries.remove(id) { return false }
         position.maxDeletedID = max(position.maxDeletedID, id)
         if id == position.firstID || count == 0 { position.firstID = entries.firstID ?? .zero }
@@ -124,14 +124,14 @@ package final class StreamValue: CollectionValue {
     }
 
     /// Removes entries from the front; see `StreamTree.trim`.
-    func trim(_ goal: StreamTree.TrimGoal, isApproximate: Bool, limit: Int) -> Int {
+    package func trim(_ goal: StreamTree.TrimGoal, isApproximate: Bool, limit: Int) -> Int {
         let removed = entries.trim(goal, isApproximate: isApproximate, limit: limit)
         if removed > 0 { position.firstID = entries.firstID ?? .zero }
         return removed
     }
 
     /// Says where the stream is (XSETID).
-    func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
+    package func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
         position.lastID = lastID
         if let entriesAdded { position.entriesAdded = entriesAdded }
         if let maxDeletedID { position.maxDeletedID = maxDeletedID }
@@ -140,14 +140,14 @@ package final class StreamValue: CollectionValue {
     // MARK: Groups
 
     /// The group of a name, to be read.
-    func group(_ name: ByteView) -> StreamGroup? { groups.find(name) }
+    package func group(_ name: ByteView) -> StreamGroup? { groups.find(name) }
 
     /// Begins to change the group of a name; `finish` ends it. Nil where there is none.
     @inline(__always)
-    func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
+    package func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
 
     @inline(__always)
-    func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
+    package func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
 
     /// Adds a group; false where the name is taken.
     @discardableResult
@@ -158,7 +158,7 @@ package final class StreamValue: CollectionValue {
     }
 
     /// Removes a group; returns a value to be freed, nil where there was no such group.
-    func removeGroup(_ name: ByteView) -> StreamValue? { groups.remove(name).map { StreamValue(remains: $0) } }
+    package func removeGroup(_ name: ByteView) -> StreamValue? { groups.remove(name).map { StreamValue(remains: $0) } }
 
     /// Whether XDEL removed `id` or an entry behind it, so that counting goes wrong from there.
     func hasTombstone(from id: StreamID) -> Bool {
@@ -181,10 +181,10 @@ package final class StreamValue: CollectionValue {
     }
 
     /// How many entries a group has read that is said to have read so many (-1: unknown): not more than there ever were.
-    func entriesRead(_ claimed: Int64) -> Int64 { min(claimed, Int64(clamping: position.entriesAdded)) }
+    package func entriesRead(_ claimed: Int64) -> Int64 { min(claimed, Int64(clamping: position.entriesAdded)) }
 
     /// Has no group claim to have read more entries than were ever added: other servers refuse such a stream.
-    func limitEntriesRead(_ added: Int64) {
+    package func limitEntriesRead(_ added: Int64) {
         var names: [[UInt8]] = []
         forEachGroup { if $0.entriesRead > added { names.append($0.name.array) } }
         for name in names {
@@ -197,7 +197,7 @@ package final class StreamValue: CollectionValue {
     }
 
     /// How many entries a group has still to read, where that can be known: as Redis reckons it from 7.2.7 on.
-    func lag(of group: StreamGroup) -> Int64? {
+    package func lag(of group: StreamGroup) -> Int64? {
         let added = Int64(bitPattern: position.entriesAdded)
         if added == 0 || count == 0 { return 0 }
         // All that is there is still to come, whatever the group has counted.
@@ -210,7 +210,7 @@ package final class StreamValue: CollectionValue {
     }
 
     /// Notes that a group was given the entry `id`, the next one behind its last.
-    func advance(_ group: StreamGroup, to id: StreamID) {
+    package func advance(_ group: StreamGroup, to id: StreamID) {
         if group.entriesRead != -1 && group.lastID >= position.firstID && !hasTombstone(from: group.lastID) {
             group.entriesRead &+= 1
         } else if position.entriesAdded != 0 {

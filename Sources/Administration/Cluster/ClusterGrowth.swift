@@ -1,0 +1,99 @@
+import ArgumentParsing
+import Base
+import Client
+import Glibc
+
+/// `kvctl cluster add` and `remove`: a local cluster gets larger and smaller while it works.
+enum ClusterGrowth {
+    /// `add`: a node more, on the next free ports.
+    static func add(_ values: Values) throws(Failure) -> Int32 {
+        let directory = ClusterDirectory(values[Tool.data])
+        let server = try ClusterDirectory.serverPath()
+        _ = try directory.file()
+        let lock = try directory.lock()
+        defer { close(lock) }
+        var cluster = try directory.file()
+        var service = MemberService(of: cluster)
+        let (client, peer) = try freeAddresses(cluster)
+        let id = try service.add("\(peer)")
+        let node = ClusterFile.Node(id: id, client: client, peer: peer, directory: "node-\(id)")
+        guard isAbsent(directory.directory(of: node)) else {
+            throw Failure("'\(directory.directory(of: node))' is there already, of another cluster: move it away, and try again")
+        }
+        cluster.nodes.append(node)
+        try directory.write(cluster)
+        let process = try directory.start(node, in: cluster, server: server)
+        let isShown = !values[Tool.json]
+        if isShown { Console.output("node \(id) runs (pid \(process.id)) and learns…\n") }
+        service = MemberService(of: cluster)
+        let votes = try service.waitForVote(of: id, seconds: values[Tool.wait], isShown: isShown)
+        if values[Tool.json] {
+            Console.output(
+                JSON.object([
+                    ("id", "\(id)"), ("client", JSON.string("\(client)")), ("peer", JSON.string("\(peer)")),
+                    ("votes", "\(votes)"),
+                ]) + "\n")
+        } else if votes {
+            Console.output("node \(id) votes; clients connect to it at \(client)\n")
+        } else {
+            Console.output("node \(id) still learns; '\(directory.tool) member list' shows how far it is\n")
+        }
+        return 0
+    }
+
+    /// `remove N`: for good. Its directory stays, and nobody needs it.
+    static func remove(_ values: Values) throws(Failure) -> Int32 {
+        let directory = ClusterDirectory(values[Tool.data])
+        _ = try directory.file()
+        let lock = try directory.lock()
+        defer { close(lock) }
+        let cluster = try directory.file()
+        let id = values[Tool.node]
+        guard let node = cluster.nodes.first(where: { $0.id == id }) else {
+            throw .usage("there is no node \(id): this cluster has \(cluster.nodeNames)")
+        }
+        if cluster.nodes.count == 1 { throw .usage("node \(id) is the whole cluster: 'kvctl cluster down' stops it") }
+        var service = MemberService(of: cluster)
+        // An earlier attempt may have come so far.
+        if try service.members().contains(where: { $0.id == id }) { try service.remove(id) }
+        try forget(node, in: directory)
+        if values[Tool.json] {
+            Console.output(JSON.object([("id", "\(id)"), ("directory", JSON.string(directory.directory(of: node)))]) + "\n")
+        } else {
+            Console.output("node \(id) is removed; nobody needs '\(directory.directory(of: node))' any more\n")
+        }
+        return 0
+    }
+
+    /// Takes a node that is no member any more out of the cluster's file. The caller holds the directory's lock.
+    static func forget(_ node: ClusterFile.Node, in directory: ClusterDirectory) throws(Failure) {
+        // It ends by itself when it hears of that; who does not hear is told.
+        let deadline = monotonicNow() + .milliseconds(3000)
+        while directory.process(of: node) != nil, monotonicNow() < deadline { poll(nil, 0, 20) }
+        if directory.process(of: node) != nil { _ = ClusterCommands.stop(directory, [node]) }
+        var cluster = try directory.file()
+        cluster.nodes.removeAll { $0.id == node.id }
+        // A file without nodes can't be read. The last one stays in it when the whole cluster has moved elsewhere.
+        if !cluster.nodes.isEmpty { try directory.write(cluster) }
+    }
+
+    /// The next ports that no node has and nobody listens on.
+    private static func freeAddresses(_ cluster: ClusterFile) throws(Failure) -> (client: Address, peer: Address) {
+        let taken = Set(cluster.nodes.flatMap { [$0.client.port, $0.peer.port] })
+        func next(_ ports: [UInt16], besides other: UInt16?) throws(Failure) -> Address {
+            var port = Int(ports.max() ?? 1024) + 1
+            while port <= 65535 {
+                let address = Address(port: UInt16(port))
+                if !taken.contains(address.port), address.port != other,
+                    (try? ClusterDirectory.requireFree(address, purpose: "a new node", advice: "")) != nil
+                {
+                    return address
+                }
+                port += 1
+            }
+            throw Failure("there is no free port above \(ports.max() ?? 1024)")
+        }
+        let client = try next(cluster.nodes.map(\.client.port), besides: nil)
+        return (client, try next(cluster.nodes.map(\.peer.port), besides: client.port))
+    }
+}

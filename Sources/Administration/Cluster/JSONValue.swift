@@ -1,0 +1,213 @@
+import Base
+import Client
+
+/// A value of JSON (RFC 8259), for the one file that kvctl keeps in this form.
+package enum JSONValue: Equatable, Sendable {
+    case null
+    case bool(Bool)
+    case integer(Int)
+    /// A number with a fraction or an exponent, or one that is too large.
+    case number(Double)
+    case string(String)
+    case array([JSONValue])
+    /// Names in the order of the text.
+    case object([Member])
+
+    /// A name and its value.
+    package struct Member: Equatable, Sendable {
+        package var name: String
+        package var value: JSONValue
+        package init(_ name: String, _ value: JSONValue) {
+            self.name = name
+            self.value = value
+        }
+    }
+
+    /// The value of a name of an object; of one that is there twice the last counts.
+    package subscript(name: String) -> JSONValue? {
+        guard case .object(let members) = self else { return nil }
+        return members.last { $0.name == name }?.value
+    }
+
+    package var string: String? { if case .string(let value) = self { value } else { nil } }
+    package var integer: Int? { if case .integer(let value) = self { value } else { nil } }
+    package var array: [JSONValue]? { if case .array(let values) = self { values } else { nil } }
+
+    /// Reads a text.
+    ///
+    /// - Throws: what is wrong with it, and where.
+    package init(_ bytes: [UInt8]) throws(Failure) {
+        var reader = JSONReader(bytes)
+        self = try reader.whole()
+    }
+
+    /// In lines, for people too.
+    package var text: String { text(indent: "") + "\n" }
+
+    private func text(indent: String) -> String {
+        func list(_ open: String, _ lines: [String], _ close: String) -> String {
+            if lines.isEmpty { return open + close }
+            return "\(open)\n" + lines.map { "\(indent)  \($0)" }.joined(separator: ",\n") + "\n\(indent)\(close)"
+        }
+        switch self {
+        case .null: return "null"
+        case .bool(let value): return value ? "true" : "false"
+        case .integer(let value): return "\(value)"
+        case .number(let value): return JSON.number(value)
+        case .string(let value): return JSON.string(value)
+        case .array(let values): return list("[", values.map { $0.text(indent: indent + "  ") }, "]")
+        case .object(let members):
+            return list("{", members.map { "\(JSON.string($0.name)): \($0.value.text(indent: indent + "  "))" }, "}")
+        }
+    }
+}
+
+/// Reads one text.
+private struct JSONReader {
+    private let bytes: [UInt8]
+    private var position = 0
+    /// Lists in lists.
+    private static let depthMax = 64
+
+    init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    mutating func whole() throws(Failure) -> JSONValue {
+        let value = try value(depth: 0)
+        if next() != nil { throw wrong("nothing more") }
+        return value
+    }
+
+    private func wrong(_ expected: String) -> Failure {
+        Failure("\(position < bytes.count ? "at byte \(position)" : "at its end"): expected \(expected)")
+    }
+
+    /// The next byte that is no white space.
+    private mutating func next() -> UInt8? {
+        while position < bytes.count, [0x20, 0x0A, 0x0D, 0x09].contains(bytes[position]) { position += 1 }
+        return position < bytes.count ? bytes[position] : nil
+    }
+
+    private mutating func take(_ character: Unicode.Scalar) -> Bool {
+        if next() != UInt8(ascii: character) { return false }
+        position += 1
+        return true
+    }
+
+    private mutating func value(depth: Int) throws(Failure) -> JSONValue {
+        if depth > JSONReader.depthMax { throw wrong("lists in lists at most \(JSONReader.depthMax) deep") }
+        switch next() {
+        case UInt8(ascii: "{"): return .object(try members(depth: depth))
+        case UInt8(ascii: "["):
+            position += 1
+            var values: [JSONValue] = []
+            if take("]") { return .array(values) }
+            repeat { values.append(try value(depth: depth + 1)) } while take(",")
+            if !take("]") { throw wrong("',' or ']'") }
+            return .array(values)
+        case UInt8(ascii: "\""): return .string(try string())
+        default: return try word()
+        }
+    }
+
+    private mutating func members(depth: Int) throws(Failure) -> [JSONValue.Member] {
+        position += 1
+        var members: [JSONValue.Member] = []
+        if take("}") { return members }
+        repeat {
+            if next() != UInt8(ascii: "\"") { throw wrong("a name in quotes") }
+            let name = try string()
+            if !take(":") { throw wrong("':'") }
+            members.append(.init(name, try value(depth: depth + 1)))
+        } while take(",")
+        if !take("}") { throw wrong("',' or '}'") }
+        return members
+    }
+
+    /// null, true, false or a number.
+    private mutating func word() throws(Failure) -> JSONValue {
+        let start = position
+        let end = bytes[start...].firstIndex { ![0x2B, 0x2D, 0x2E].contains($0) && !isLetterOrDigit($0) } ?? bytes.count
+        let text = String(decoding: bytes[start..<end], as: UTF8.self)
+        let found: JSONValue? =
+            switch text {
+            case "null": .null
+            case "true": .bool(true)
+            case "false": .bool(false)
+            default: number(text)
+            }
+        guard let found else { throw wrong("a value") }
+        position = end
+        return found
+    }
+
+    private func number(_ text: String) -> JSONValue? {
+        let digits = text.hasPrefix("-") ? text.dropFirst() : text[...]
+        // What Swift reads beyond JSON: "+1", "0x1", "inf", "01", "1.", ".5".
+        let isPlain = digits.utf8.allSatisfy { $0 >= 0x30 && $0 <= 0x39 || [0x2E, 0x65, 0x45, 0x2B, 0x2D].contains($0) }
+        let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
+        guard isPlain, let first = digits.first, first.isNumber,
+            !(digits.hasPrefix("0") && digits.dropFirst().first?.isNumber == true),
+            parts.allSatisfy({ $0.first?.isNumber == true })
+        else { return nil }
+        if let value = Int(text) { return .integer(value) }
+        return Double(text).flatMap { $0.isFinite ? .number($0) : nil }
+    }
+
+    private func isLetterOrDigit(_ byte: UInt8) -> Bool {
+        byte >= 0x30 && byte <= 0x39 || byte | 0x20 >= 0x61 && byte | 0x20 <= 0x7A
+    }
+
+    private mutating func string() throws(Failure) -> String {
+        position += 1
+        var text: [UInt8] = []
+        while position < bytes.count {
+            let byte = bytes[position]
+            if byte < 0x20 { throw wrong("no control character in a string") }
+            position += 1
+            if byte == UInt8(ascii: "\"") {
+                guard let string = String(validating: text, as: UTF8.self) else { throw wrong("UTF-8 before it") }
+                return string
+            }
+            if byte == UInt8(ascii: "\\") { try escape(&text) } else { text.append(byte) }
+        }
+        throw wrong("'\"'")
+    }
+
+    private mutating func escape(_ text: inout [UInt8]) throws(Failure) {
+        guard position < bytes.count else { throw wrong("an escape") }
+        let byte = bytes[position]
+        position += 1
+        switch byte {
+        case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(byte)
+        case UInt8(ascii: "b"): text.append(0x08)
+        case UInt8(ascii: "f"): text.append(0x0C)
+        case UInt8(ascii: "n"): text.append(0x0A)
+        case UInt8(ascii: "r"): text.append(0x0D)
+        case UInt8(ascii: "t"): text.append(0x09)
+        case UInt8(ascii: "u"):
+            var code = UInt32(try unit())
+            // Characters beyond the first plane are two units.
+            if code >> 10 == 0x36, position + 1 < bytes.count, bytes[position] == UInt8(ascii: "\\"),
+                bytes[position + 1] == UInt8(ascii: "u")
+            {
+                position += 2
+                let second = UInt32(try unit())
+                guard second >> 10 == 0x37 else { throw wrong("the second half of a character") }
+                code = 0x10000 + (code & 0x3FF) << 10 + (second & 0x3FF)
+            }
+            guard let scalar = Unicode.Scalar(code) else { throw wrong("both halves of a character") }
+            text += Array(String(Character(scalar)).utf8)
+        default: throw wrong("an escape that there is")
+        }
+    }
+
+    /// Four hexadecimal digits.
+    private mutating func unit() throws(Failure) -> UInt16 {
+        let digits = bytes[position...].prefix(4)
+        guard digits.count == 4, digits.allSatisfy({ isLetterOrDigit($0) }),
+            let unit = UInt16(String(decoding: digits, as: UTF8.self), radix: 16)
+        else { throw wrong("four hexadecimal digits") }
+        position += 4
+        return unit
+    }
+}

@@ -1,0 +1,95 @@
+import ArgumentParsing
+import Base
+import Client
+import Glibc
+
+/// `kvctl status`, `kvctl cluster status`: what every node says of itself.
+enum StatusCommand {
+    /// Prints the table, or JSON; fails when no node is running.
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        let status = try ClusterStatus.chosen(values)
+        Console.output(values[Tool.json] ? StatusText.json(status) : StatusText.table(status))
+        return status.nodes.contains { $0.state == .running } ? 0 : 1
+    }
+}
+
+/// `kvctl transfer-leader`: hands leadership to another node, planned, without an election's pause.
+enum TransferCommand {
+    static let secondsMax: UInt64 = 10
+
+    /// Asks the leader and waits until the new one shows.
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        let nodes = try Nodes(values)
+        let before = try nodes.status()
+        guard let leader = before.leader else {
+            // There may be no link with it.
+            if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
+                throw Failure("node \(before.nodes[0].id) does not lead, node \(known) does: name that one with --server")
+            }
+            throw Failure("no node says that it leads; see 'kvctl status'")
+        }
+        let target = values[ifGiven: Tool.to]
+        if let target, !nodes.mayHave(target) { throw .usage("there is no node \(target)") }
+        if target == leader.id {
+            Console.output("node \(leader.id) leads already (term \(leader.text("term") ?? "?"))\n")
+            return 0
+        }
+        let deadline = monotonicNow() + .milliseconds(secondsMax * 1000)
+        let connection = try Connection(to: leader.client)
+        let reply = try connection.ask(["KV.TRANSFER-LEADER"] + (target.map { ["\($0)"] } ?? []), deadline: deadline)
+        if reply.isError { throw Failure("node \(leader.id): \(reply.text ?? "error")") }
+        let started = monotonicNow()
+        while monotonicNow() < deadline {
+            if let status = try? nodes.status(timeout: .milliseconds(500)), let now = successor(of: leader, in: status) {
+                if let target, now.id != target {
+                    throw Failure("node \(now.id) leads now, not node \(target): it won another election meanwhile")
+                }
+                let took = fixed(Double((monotonicNow() - started).rawValue) / 1e6, 0)
+                Console.output("node \(now.id) leads (term \(now.term)), seen \(took) ms after the transfer began\n")
+                return 0
+            }
+            poll(nil, 0, 10)
+        }
+        throw Failure("the transfer began, but no other leader showed within \(secondsMax) s; see 'kvctl status'")
+    }
+
+    /// The leader of a later term, as any of the nodes knows it.
+    private static func successor(of leader: NodeStatus, in status: ClusterStatus) -> (id: Int, term: Int64)? {
+        var newest: (id: Int, term: Int64)?
+        for node in status.nodes {
+            guard let id = node.number("leader"), id > 0, id != leader.id, let term = node.number("term"),
+                term > max(leader.number("term") ?? 0, newest?.term ?? 0)
+            else { continue }
+            newest = (Int(id), term)
+        }
+        return newest
+    }
+
+    /// Whom the operator means: the cluster of a server, or the local one.
+    private enum Nodes {
+        case server(ClusterFile)
+        case cluster(ClusterDirectory, ClusterFile)
+
+        init(_ values: Values) throws(Failure) {
+            if values[ifGiven: Tool.server] != nil {
+                self = .server(try ClusterFile.chosen(values))
+            } else {
+                let directory = ClusterDirectory(values[Tool.data])
+                self = .cluster(directory, try directory.file())
+            }
+        }
+
+        func status(timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) -> ClusterStatus {
+            switch self {
+            case .server(let cluster): ClusterStatus(asking: cluster, timeout: timeout)
+            case .cluster(let directory, let cluster): ClusterStatus.gather(directory, cluster, timeout: timeout)
+            }
+        }
+
+        /// Whether there may be such a node; the server says whether there is.
+        func mayHave(_ id: Int) -> Bool {
+            guard case .cluster(_, let cluster) = self else { return true }
+            return cluster.nodes.contains { $0.id == id }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+import Base
+import Client
+import Glibc
+import Posix
+import Storage
+
+/// A stopped node's data directory, opened for reading only: nothing is made, removed or repaired.
+final class LogDirectory {
+    /// As the operator wrote it.
+    let path: String
+    let files: DirectoryReader
+    private let directory: Int32
+    private let lock: Int32
+
+    /// Opens the directory and holds its lock, so that the node can't start meanwhile.
+    ///
+    /// - Throws: when there is no such directory, or its node is running.
+    init(_ path: String) throws(Failure) {
+        self.path = path
+        directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        if directory < 0 { throw .system("can't open the data directory '\(path)'") }
+        files = DirectoryReader(directory: directory, path: path)
+        // Missing in a copy that someone made: then nobody runs on it either.
+        lock = openat(directory, DirectoryReader.lockName, O_RDONLY | O_CLOEXEC)
+        if lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK {
+            throw Failure("the node of '\(path)' is running and writes to its log; stop it first, or look at a copy")
+        }
+    }
+
+    deinit {
+        if lock >= 0 { close(lock) }
+        if directory >= 0 { close(directory) }
+    }
+
+    /// Whose directory it is.
+    func identity() throws(StorageError) -> NodeIdentity {
+        let buffer = ByteBuffer(capacity: 4096)
+        try files.read(NodeIdentity.fileName, offset: 0, count: 4096, into: buffer)
+        return try NodeIdentity.decode(buffer.view)
+    }
+}

@@ -1,0 +1,102 @@
+import ArgumentParsing
+import Base
+import Client
+import Glibc
+
+/// `kvctl member …`: who is in a cluster, wherever its nodes are.
+enum MemberCommands {
+    /// `list`.
+    static func list(_ values: Values) throws(Failure) -> Int32 {
+        var service = try MemberService(values)
+        let members = try service.members(orOf: true)
+        Console.output(values[Tool.json] ? ClusterMember.json(members) : ClusterMember.table(members))
+        return 0
+    }
+
+    /// `add ADDRESS`.
+    static func add(_ values: Values) throws(Failure) -> Int32 {
+        var service = try MemberService(values)
+        let address = "\(values[Tool.memberAddress])"
+        let id = try service.add(address)
+        let start = try startLine(id, address, &service)
+        let votes = try wait(for: id, start, values, &service)
+        if values[Tool.json] {
+            Console.output(JSON.object([("id", "\(id)"), ("votes", "\(votes)"), ("start", JSON.string(start))]) + "\n")
+        }
+        return 0
+    }
+
+    /// `remove ID`.
+    static func remove(_ values: Values) throws(Failure) -> Int32 {
+        var service = try MemberService(values)
+        let id = values[Tool.node]
+        try remove(id, values, &service)
+        if values[Tool.json] {
+            Console.output(JSON.object([("id", "\(id)")]) + "\n")
+        } else {
+            Console.output("node \(id) is no member any more. If it runs, it ends by itself; its data directory is not needed\n")
+        }
+        return 0
+    }
+
+    /// `replace ID ADDRESS`: the new node comes first, so that no copy is given up before there is another.
+    static func replace(_ values: Values) throws(Failure) -> Int32 {
+        var service = try MemberService(values)
+        let (old, address) = (values[Tool.node], "\(values[Tool.memberAddress])")
+        guard try service.members().contains(where: { $0.id == old }) else {
+            throw .usage("node \(old) is no member; see 'kvctl member list'")
+        }
+        let id = try service.add(address)
+        let start = try startLine(id, address, &service)
+        guard try wait(for: id, start, values, &service, usually: 600) else {
+            throw Failure(
+                "node \(id) has no vote yet, and node \(old) stays. When 'kvctl member list' says that node \(id) is voting, 'kvctl member remove \(old)' does the rest"
+            )
+        }
+        try remove(old, values, &service)
+        if values[Tool.json] {
+            Console.output(JSON.object([("id", "\(id)"), ("replaced", "\(old)"), ("start", JSON.string(start))]) + "\n")
+        } else {
+            Console.output("node \(id) has taken the place of node \(old)\n")
+        }
+        return 0
+    }
+
+    /// Removes a member, also from the cluster in `--data` where that is the same cluster.
+    private static func remove(_ id: Int, _ values: Values, _ service: inout MemberService) throws(Failure) {
+        let directory = ClusterDirectory(values[Tool.data])
+        guard let local = try? directory.file(), let node = local.nodes.first(where: { $0.id == id }),
+            try service.clusterID() == local.clusterID
+        else { return try service.remove(id) }
+        let lock = try directory.lock()
+        defer { close(lock) }
+        try service.remove(id)
+        try ClusterGrowth.forget(node, in: directory)
+    }
+
+    /// Says how the node is started, and waits as long as the operator wants. Whether it votes then.
+    private static func wait(
+        for id: Int, _ start: String, _ values: Values, _ service: inout MemberService, usually: Int = 0
+    ) throws(Failure) -> Bool {
+        let isShown = !values[Tool.json]
+        if isShown {
+            Console.output(
+                "node \(id) is a member, and learns as soon as it runs. Start it on its machine, with a directory and addresses of its own, and the options for TLS or a secret that the others have:\n\n    \(start)\n\n"
+            )
+        }
+        let seconds = values[ifGiven: Tool.memberWait] ?? usually
+        if seconds == 0 { return false }
+        if !isShown { Console.error("waiting for node \(id); start it with: \(start)\n") }
+        let votes = try service.waitForVote(of: id, seconds: seconds, isShown: isShown)
+        if isShown { Console.output(votes ? "node \(id) votes\n" : "node \(id) has no vote yet\n") }
+        return votes
+    }
+
+    /// The command that starts a new node.
+    private static func startLine(_ id: Int, _ address: String, _ service: inout MemberService) throws(Failure) -> String {
+        let members = try service.members()
+        let peers = members.filter { !$0.peer.isEmpty }.map { "\($0.id)=\($0.peer)" }.joined(separator: ",")
+        return
+            "kvd --id \(id) --cluster-id \(try service.clusterID()) --data ./node-\(id) --listen HOST:PORT --peer-listen \(address) --peers \(peers)"
+    }
+}

@@ -1,0 +1,40 @@
+import ArgumentParsing
+import Client
+import DistributedSnapshot
+
+/// `kvctl snapshot remove ID`: has every node give up its files of a snapshot. Directories that it was fetched into stay.
+enum SnapshotRemove {
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        let cluster = try ClusterFile.chosen(values)
+        let id = SnapshotID(values[Tool.snapshotID])
+        var removed: [Int] = []
+        var failures: [SnapshotFacts.Missing] = []
+        var answering: Address?
+        for node in cluster.nodes {
+            var server = SnapshotServer(node, of: cluster)
+            do throws(Failure) {
+                let facts = try server.status(id)
+                answering = node.client
+                if facts == nil { continue }
+                _ = try server.ask("REMOVE", "\(id)")
+                removed.append(node.id)
+            } catch { failures.append(.init(node: node.id, reason: error.message)) }
+        }
+        for member in answering.flatMap({ ClusterMember.known(to: $0) }) ?? []
+        where !cluster.nodes.contains(where: { $0.id == member.id }) {
+            failures.append(.init(node: member.id, reason: "it is not reached"))
+        }
+        if removed.isEmpty && failures.isEmpty { throw Failure("no node has snapshot \(id); see 'kvctl snapshot list'") }
+        if values[Tool.json] {
+            let failed = failures.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }
+            let fields = [
+                ("id", JSON.string("\(id)")), ("removed", JSON.list(removed.map { "\($0)" })), ("failed", JSON.list(failed)),
+            ]
+            Console.output(JSON.object(fields) + "\n")
+        } else {
+            for node in removed { Console.output("node \(node): snapshot \(id) is removed\n") }
+            for failure in failures { Console.error("node \(failure.node) may still have it: \(printable(failure.reason))\n") }
+        }
+        return failures.isEmpty ? 0 : 1
+    }
+}

@@ -1,0 +1,73 @@
+import Client
+import RESP
+
+/// A cluster's status as a table and as JSON.
+package enum StatusText {
+    /// A table for people, one node a line.
+    package static func table(_ status: ClusterStatus) -> String {
+        let header = [
+            "NODE", "CLIENTS AT", "PID", "STATE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "CLIENTS", "KEYS",
+        ]
+        let table = TextTable(header, status.nodes.map { row($0, lag: status.lag(of: $0)) })
+        var text = table.line(0) { Colour.faint.paint($0) }
+        for (number, node) in status.nodes.enumerated() {
+            text += table.line(number + 1) { cell in
+                switch cell.split(separator: " ").first {
+                case "leader": Colour.green.paint(cell)
+                case "paused", "candidate": Colour.yellow.paint(cell)
+                case "stopped", "unreachable": Colour.red.paint(cell)
+                default: cell
+                }
+            }
+            if !node.reason.isEmpty { text += Colour.faint.paint("      \(printable(node.reason))") + "\n" }
+            if let warning = node.text("warning") { text += Colour.red.paint("      \(printable(warning))") + "\n" }
+            if let warning = node.text("access-warning") { text += Colour.yellow.paint("      \(printable(warning))") + "\n" }
+        }
+        return text
+    }
+
+    private static func row(_ node: NodeStatus, lag: Int64?) -> [String] {
+        var cells = ["\(node.id)", node.clientText ?? "-"]
+        cells.append(node.process.map { "\($0)" } ?? "-")
+        cells.append(node.state.rawValue)
+        cells.append(node.text("role") ?? "-")
+        cells.append(node.text("term") ?? "-")
+        cells.append(node.number("leader").map { $0 == 0 ? "none" : "\($0)" } ?? "-")
+        cells.append(node.text("commit-index") ?? "-")
+        cells.append(node.text("applied-index") ?? "-")
+        cells.append(lag.map { "\($0)" } ?? "-")
+        cells.append(node.number("log-bytes").map { byteSize($0) } ?? "-")
+        cells.append(node.text("connected-clients") ?? "-")
+        cells.append(node.text("keys") ?? "-")
+        return cells
+    }
+
+    /// `{"nodes":[…]}` in one line, for programs. Figures of KV.STATUS keep their names, in camelCase.
+    package static func json(_ status: ClusterStatus) -> String {
+        let nodes = status.nodes.map { node in
+            var fields: [(String, String)] = [
+                ("id", "\(node.id)"), ("client", node.clientText.map(JSON.string) ?? "null"),
+                ("peer", node.peer.map { JSON.string("\($0)") } ?? "null"), ("pid", node.process.map { "\($0)" } ?? "null"),
+                ("state", JSON.string(node.state.rawValue)),
+            ]
+            let named = [
+                "role", "term", "leader", "commit-index", "applied-index", "last-index", "lag", "log-bytes", "connected-clients",
+                "keys",
+            ]
+            for name in named {
+                if name == "lag" {
+                    fields.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
+                } else {
+                    let value = node.figures.first { $0.name == name }?.value ?? .null
+                    fields.append((JSON.camelCase(name), JSON.value(value)))
+                }
+            }
+            for (name, value) in node.figures where name != "id" && !named.contains(name) {
+                fields.append((JSON.camelCase(name), JSON.value(value)))
+            }
+            if !node.reason.isEmpty { fields.append(("reason", JSON.string(node.reason))) }
+            return JSON.object(fields)
+        }
+        return JSON.object([("nodes", "[" + nodes.joined(separator: ",") + "]")]) + "\n"
+    }
+}

@@ -1,0 +1,78 @@
+import Base
+import Client
+
+/// What INFO says that a node has done since its start.
+package struct NodeCounters {
+    /// Calls of a command, or of several: in all, or a second.
+    struct Calls {
+        var count = 0.0
+        var microseconds = 0.0
+        var errors = 0.0
+
+        var meanMicroseconds: Double? { count > 0 ? microseconds / count : nil }
+
+        static func + (a: Calls, b: Calls) -> Calls {
+            Calls(count: a.count + b.count, microseconds: a.microseconds + b.microseconds, errors: a.errors + b.errors)
+        }
+    }
+
+    /// What a node does a second.
+    struct Rates {
+        var commands: [String: Calls] = [:]
+        /// 1 is a whole core.
+        var processor: Double
+
+        var total: Calls { commands.values.reduce(Calls(), +) }
+    }
+
+    private static let ownCommands: Set<Substring> = ["info", "kv.status", "kv.member|list", "auth"]
+
+    private let time: Instant
+    private var run = ""
+    private var processorSeconds = 0.0
+    private var commands: [String: Calls] = [:]
+
+    /// Reads the text of INFO; what it can't read counts as 0.
+    package init(info: String, at time: Instant) {
+        self.time = time
+        func number(_ text: Substring?) -> Double {
+            text.flatMap { Double($0) }.flatMap { (0...1e19).contains($0) ? $0 : nil } ?? 0
+        }
+        for line in info.split(whereSeparator: \.isNewline) {
+            let name = line.prefix { $0 != ":" }
+            let value = line.dropFirst(name.count + 1)
+            if name == "run_id" { run = String(value) }
+            if name == "used_cpu_sys" || name == "used_cpu_user" { processorSeconds += number(value) }
+            guard name.hasPrefix("cmdstat_"), !NodeCounters.ownCommands.contains(name.dropFirst(8)) else { continue }
+            let fields = value.split(separator: ",")
+            func field(_ start: String) -> Double { number(fields.first { $0.hasPrefix(start) }?.dropFirst(start.count)) }
+            commands[String(name.dropFirst(8))] = Calls(
+                count: field("calls="), microseconds: field("usec="), errors: field("failed_calls=") + field("rejected_calls="))
+        }
+    }
+
+    init(of address: Address) throws(Failure) {
+        let deadline = monotonicNow() + .milliseconds(2000)
+        let reply = try Connection(to: address).ask(["INFO", "server", "cpu", "commandstats"], deadline: deadline)
+        if reply.isError { throw Failure("\(address): \(reply.text ?? "error")") }
+        self.init(info: reply.text ?? "", at: monotonicNow())
+    }
+
+    /// Nil when the counters began anew in between: by a restart, or by CONFIG RESETSTAT.
+    func rates(since before: NodeCounters) -> Rates? {
+        guard run == before.run, before.time < time,
+            before.commands.allSatisfy({ $0.value.count <= commands[$0.key]?.count ?? 0 })
+        else { return nil }
+        let seconds = Double((time - before.time).rawValue) / 1e9
+        func rate(_ now: Double, _ then: Double) -> Double { min(max(0, now - then) / seconds, 1e15) }
+        var rates = Rates(processor: rate(processorSeconds, before.processorSeconds))
+        for (name, now) in commands {
+            let then = before.commands[name] ?? Calls()
+            if now.count == then.count && now.errors == then.errors { continue }
+            rates.commands[name] = Calls(
+                count: rate(now.count, then.count), microseconds: rate(now.microseconds, then.microseconds),
+                errors: rate(now.errors, then.errors))
+        }
+        return rates
+    }
+}

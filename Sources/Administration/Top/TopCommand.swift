@@ -1,0 +1,78 @@
+import ArgumentParsing
+import Base
+import Client
+
+/// `kvctl top`: what the nodes do, again and again.
+struct TopCommand {
+    static let interval = Option(
+        "interval", default: 1.0, placeholder: "seconds", help: "Time between two views.",
+        problem: { (seconds: Double) in seconds < 0.1 || seconds > 3600 ? "0.1 to 3600 seconds" : nil })
+    static let count = Option<Int>("count", help: "End after this many views.", problem: { $0 < 1 ? "a number above 0" : nil })
+
+    static let command = ToolCommand(
+        "top", on: .server, abstract: "Shows nodes, throughput, latency and the busiest commands, live.",
+        discussion: """
+            On a terminal the view is redrawn until q or Ctrl-C. Into a pipe, with --count and with --json one view follows the other. \
+            Rates and mean times are those of the last interval; a blocking command's time includes its wait. The commands that \
+            this view sends (INFO, KV.STATUS, KV.MEMBER, AUTH) are not counted.
+            """,
+        declares: [interval, count], action: .top)
+
+    private let values: Values
+    private var status: ClusterStatus
+    private var counters: [Int: NodeCounters] = [:]
+
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        var top = TopCommand(values: values, status: try ClusterStatus.chosen(values))
+        if !top.status.nodes.contains(where: { $0.state == .running }) {
+            throw Failure("no node answers\n" + StatusText.table(top.status))
+        }
+        top.show()
+        return 0
+    }
+
+    private mutating func show() {
+        let stop = StopSignals()
+        let limit = values[ifGiven: TopCommand.count]
+        let screen = values[Tool.json] || limit != nil ? nil : Screen()
+        defer { screen?.leave() }
+        var view = measure()
+        for _ in 0..<(limit ?? .max) {
+            screen?.draw(view.lines)
+            let next = monotonicNow() + Nanoseconds(UInt64(values[TopCommand.interval] * 1e9))
+            while monotonicNow() < next {
+                if stop.wait(until: min(next, monotonicNow() + .milliseconds(50))) || screen?.wasAskedToQuit == true { return }
+            }
+            askAgain()
+            view = measure()
+            if screen != nil { continue }
+            Console.output((values[Tool.json] ? view.json : view.lines.map { $0.text + "\n" }.joined()) + "\n")
+        }
+    }
+
+    /// All nodes that were seen are asked, so the view outlives the server that was named.
+    private mutating func askAgain() {
+        if values[ifGiven: Tool.server] == nil, let local = try? ClusterStatus.chosen(values) {
+            status = local
+            return
+        }
+        let nodes = status.nodes.filter { $0.clientText != nil }.compactMap { known -> NodeStatus? in
+            var node = NodeStatus(id: known.id, client: known.client, peer: known.peer, process: nil, state: .running)
+            node.ask()
+            // Another node may have taken the address.
+            return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
+        }
+        status = ClusterStatus(nodes).ofMembers()
+    }
+
+    private mutating func measure() -> TopView {
+        let before = counters
+        counters = [:]
+        for (place, node) in status.nodes.enumerated() where node.state == .running {
+            do throws(Failure) { counters[node.id] = try NodeCounters(of: node.client) } catch {
+                status.nodes[place].reason = error.message
+            }
+        }
+        return TopView(status, before: before, now: counters)
+    }
+}

@@ -1,0 +1,84 @@
+import Client
+
+/// One view of `kvctl top`.
+package struct TopView {
+    /// A line, coloured only after it is cut to the terminal's width.
+    package struct Line {
+        package var text: String
+        var colour: Colour?
+    }
+
+    private let status: ClusterStatus
+    private var rates: [Int: NodeCounters.Rates] = [:]
+    /// Of all nodes, the busiest first.
+    private let commands: [(key: String, value: NodeCounters.Calls)]
+
+    /// Takes the counters at both ends of the interval, by node.
+    package init(_ status: ClusterStatus, before: [Int: NodeCounters], now: [Int: NodeCounters]) {
+        self.status = status
+        for (id, counters) in now { rates[id] = before[id].flatMap(counters.rates) }
+        let sums = Dictionary(rates.values.flatMap { $0.commands.map { ($0.key, $0.value) } }, uniquingKeysWith: +)
+        commands = sums.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+    }
+
+    /// For people.
+    package var lines: [Line] {
+        var headline = status.leader.map { "node \($0.id) leads in term \($0.number("term") ?? 0)" } ?? "no node leads"
+        headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes answer"
+        if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
+        var lines = [Line(text: headline, colour: status.leader == nil ? .red : .bold), Line(text: "")]
+        func add(_ table: TextTable, _ colours: [Colour?]) {
+            lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
+        }
+        let header = ["NODE", "ROLE", "CMD/S", "MEAN", "ERR/S", "CPU", "LAG", "CLIENTS", "KEYS", "DATA"]
+        add(TextTable(header, status.nodes.map(row)), status.nodes.map { $0.state != .running ? .red : $0.leads ? .green : nil })
+        for node in status.nodes {
+            for remark in [node.reason, node.text("warning") ?? "", node.text("access-warning") ?? ""] where !remark.isEmpty {
+                lines.append(Line(text: "node \(node.id): \(printable(remark))", colour: .yellow))
+            }
+        }
+        if commands.isEmpty { return lines }
+        lines.append(Line(text: ""))
+        add(
+            TextTable(["COMMAND", "CMD/S", "MEAN", "ERR/S"], commands.map { [$0.key] + cells($0.value) }),
+            commands.map { _ in nil })
+        return lines
+    }
+
+    private func row(_ node: NodeStatus) -> [String] {
+        var row = ["\(node.id)", node.text("role") ?? node.state.rawValue]
+        row += rates[node.id].map { cells($0.total) + [fixed($0.processor * 100, 0) + "%"] } ?? ["-", "-", "-", "-"]
+        for number in [status.lag(of: node), node.number("connected-clients"), node.number("keys")] {
+            row.append(number.map { "\($0)" } ?? "-")
+        }
+        return row + [node.number("used-memory").map(byteSize) ?? "-"]
+    }
+
+    private func cells(_ calls: NodeCounters.Calls) -> [String] {
+        let mean = calls.meanMicroseconds.map { fixed($0 / 1000, $0 < 100_000 ? 2 : 0) + " ms" }
+        return [grouped(calls.count), mean ?? "-", grouped(calls.errors)]
+    }
+
+    /// In one line, for programs. What is not known is null.
+    package var json: String {
+        func number(_ value: Double?) -> String { value.map { fixed($0, 2) } ?? "null" }
+        func fields(_ calls: NodeCounters.Calls?) -> [(String, String)] {
+            [
+                ("commandsPerSecond", number(calls?.count)), ("meanMicroseconds", number(calls?.meanMicroseconds)),
+                ("errorsPerSecond", number(calls?.errors)),
+            ]
+        }
+        let nodes = status.nodes.map { node in
+            var all = [("id", "\(node.id)"), ("state", JSON.string(node.state.rawValue))] + fields(rates[node.id]?.total)
+            all.append(("cores", number(rates[node.id]?.processor)))
+            all.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
+            for name in ["role", "connected-clients", "keys", "used-memory", "warning", "access-warning"] {
+                all.append((JSON.camelCase(name), JSON.value(node.figures.first { $0.name == name }?.value ?? .null)))
+            }
+            if !node.reason.isEmpty { all.append(("reason", JSON.string(node.reason))) }
+            return JSON.object(all)
+        }
+        let busiest = commands.map { JSON.object([("name", JSON.string($0.key))] + fields($0.value)) }
+        return JSON.object([("nodes", JSON.list(nodes)), ("commands", JSON.list(busiest))])
+    }
+}

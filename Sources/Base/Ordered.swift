@@ -1,0 +1,18 @@
+extension Sequence {
+    /// As `sorted(by:)`, and as stable. That one is compiled anew wherever it is called, which was a tenth of the optimizer's work on `Node`:
+    /// it is for hot paths alone.
+    @inlinable
+    package func ordered(by precedes: (Element, Element) -> Bool) -> [Element] {
+        let all = Array(self)
+        if all.count < 2 { return all }
+        return places(all.count) { precedes(all[$0], all[$1]) }.map { all[$0] }
+    }
+
+    /// As `sorted()`; see `ordered(by:)`.
+    @inlinable
+    package func ordered() -> [Element] where Element: Comparable { ordered(by: <) }
+}
+
+/// The numbers below `count`, in the order that `precedes` says.
+@inline(never) @usableFromInline
+func places(_ count: Int, _ precedes: (Int, Int) -> Bool) -> [Int] { (0..<count).sorted(by: precedes) }

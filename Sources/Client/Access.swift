@@ -1,0 +1,78 @@
+import ArgumentParsing
+import Base
+import Glibc
+import Posix
+import Synchronization
+
+/// How this run of kvctl gets in: TLS, user and password. Every `Connection` goes by it.
+package struct Access: Sendable {
+    var tls: (any TLSContext)?
+    /// What servers' certificates have to name, instead of the host that is asked.
+    var serverName: String?
+    /// User and password.
+    var login: (user: String, password: String)?
+
+    private static let chosen = Mutex(Access())
+    static var current: Access { chosen.withLock { $0 } }
+
+    /// An option, and the variable of the environment that stands in for it.
+    private struct Setting {
+        let option: Option<String>
+        private let variable: String
+
+        init(_ name: String, _ placeholder: String, _ help: String) {
+            variable = "KVCTL_" + String(name.uppercased().map { $0 == "-" ? "_" : $0 })
+            option = Option(name, placeholder: placeholder, help: "\(help) (or \(variable)).")
+        }
+
+        var inherited: String? { environment(variable) }
+        func value(_ values: Values) -> String? { values[ifGiven: option] ?? inherited }
+    }
+
+    private static let user = Setting("user", "name", "The user to log in as")
+    private static let password = Setting("password", "text", "The password; others on this machine can see a command line")
+    private static let passwordFile = Setting("password-file", "file", "A file whose first line is the password")
+    private static let tlsFlag = Flag("tls", help: "Connect with TLS; every other TLS option implies it (or KVCTL_TLS=1).")
+    private static let authorities = Setting("tls-ca-file", "file", "The authorities to trust instead of the system's")
+    private static let certificate = Setting("tls-cert-file", "file", "A certificate to show to servers")
+    private static let key = Setting("tls-key-file", "file", "Its key")
+    private static let name = Setting("tls-server-name", "name", "What servers' certificates name, if not their hosts")
+
+    package static let options: [any Declaration] = [
+        user.option, password.option, passwordFile.option, tlsFlag, authorities.option, certificate.option, key.option,
+        name.option,
+    ]
+
+    /// Reads options, environment and files, before a command does anything.
+    package static func choose(_ values: Values) throws(Failure) {
+        let access = Access(tls: try context(values), serverName: name.value(values), login: try login(values))
+        chosen.withLock { $0 = access }
+    }
+
+    private static func context(_ values: Values) throws(Failure) -> (any TLSContext)? {
+        let files = TLSFiles(
+            certificate: certificate.value(values), key: key.value(values), authorities: authorities.value(values))
+        if (files.certificate == nil) != (files.key == nil) { throw .usage("--tls-cert-file and --tls-key-file go together") }
+        let isAsked = values[tlsFlag] || (environment("KVCTL_TLS") ?? "0") != "0"
+        guard isAsked || files.certificate != nil || files.authorities != nil || name.value(values) != nil else { return nil }
+        do throws(SecurityError) { return try files.load(trustsSystem: true) } catch { throw Failure(error.description) }
+    }
+
+    private static func login(_ values: Values) throws(Failure) -> (user: String, password: String)? {
+        var (text, path) = (values[ifGiven: password.option], values[ifGiven: passwordFile.option])
+        if text == nil && path == nil { (text, path) = (password.inherited, passwordFile.inherited) }
+        if let path {
+            if text != nil { throw .usage("give a password or a file with one, not both") }
+            do throws(SecurityError) { text = String(validating: try secretLines(of: path)[0], as: UTF8.self) } catch {
+                throw Failure(error.description)
+            }
+            if text == nil { throw Failure("the password in \(path) is not UTF-8") }
+        }
+        if let text { return (user.value(values) ?? "default", text) }
+        if user.value(values) == nil { return nil }
+        throw .usage("a user needs a password: --password-file, KVCTL_PASSWORD or --password")
+    }
+}
+
+/// Nil where the variable is not set, or empty.
+private func environment(_ name: String) -> String? { getenv(name).flatMap { $0.pointee == 0 ? nil : String(cString: $0) } }

@@ -1,0 +1,112 @@
+import Base
+import Posix
+import RESP
+
+/// The monotonic clock.
+package func monotonicNow() -> Instant { SystemClock.instant() }
+
+/// Connects to a server; all addresses of its name are tried.
+///
+/// - Throws: a failure that names the address and the reason: refused, timed out, unknown host.
+private func connect(to address: Address, deadline: Instant) throws(Failure) -> ClientStream {
+    let found = try address.resolved()
+    do throws(PosixError) { return try ClientStream.connect(to: found, deadline: deadline) } catch {
+        guard case .connect(let refusals) = error else { throw Failure("\(error)") }
+        let reasons = refusals.map { refusal in
+            (refusals.count == 1 ? "" : refusal.address + " ") + errorText(refusal.code).lowercased()
+        }
+        throw Failure("can't connect to \(address): \(reasons.joined(separator: ", "))")
+    }
+}
+
+/// A connection to a Redis server that asks one thing after another and waits for the answers.
+package final class Connection {
+    /// Who is asked.
+    package let address: Address
+    /// Ends every wait when one has come.
+    package var stop: StopSignals?
+    /// For who goes on without waiting, once nothing is on its way.
+    let stream: ClientStream
+    private let input = ByteBuffer(capacity: 16 << 10)
+    private let output = ByteBuffer(capacity: 4 << 10)
+    private var parser = ReplyParser()
+
+    /// Connects within `timeout`, and gets in as `Access` says.
+    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000)) throws(Failure) {
+        self.address = address
+        let deadline = monotonicNow() + timeout
+        stream = try connect(to: address, deadline: deadline)
+        let access = Access.current
+        if let context = access.tls {
+            do throws(SecurityError) {
+                try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
+            } catch { throw Failure("no TLS with \(address): \(error)") }
+        }
+        guard let (user, password) = access.login else { return }
+        let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
+        if reply.isError { throw Failure("can't log in to \(address) as '\(user)': \(reply.text ?? "error")") }
+    }
+
+    /// Sends a command and waits for its reply until `deadline`.
+    package func ask(_ words: [String], deadline: Instant = .never) throws(Failure) -> Reply {
+        try send(words, deadline: deadline)
+        return try reply(deadline: deadline)
+    }
+
+    /// Sends a command.
+    package func send(_ words: [String], deadline: Instant = .never) throws(Failure) {
+        CommandWriter(output).command(words)
+        try send(output, deadline: deadline)
+    }
+
+    /// Sends commands that are written already; the buffer is empty afterwards.
+    package func send(_ commands: ByteBuffer, deadline: Instant = .never) throws(Failure) {
+        while true {
+            switch stream.send(commands) {
+            case .done: return
+            case .wouldBlock: try wait(forRoom: true, deadline)
+            case .closed(_): throw Failure("\(address) closed the connection", isClosed: true)
+            case .failed(let code): throw .system("lost the connection to \(address)", code)
+            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
+            }
+        }
+    }
+
+    /// Waits for the next reply.
+    package func reply(deadline: Instant = .never) throws(Failure) -> Reply {
+        while true {
+            switch parser.next(in: input.view) {
+            case .reply(let reply, let consumed):
+                input.consume(consumed)
+                return reply
+            case .failure(let error): throw Failure("\(address): \(error.text)")
+            case .incomplete(let consumed, let need):
+                input.consume(consumed)
+                try read(need - input.count, deadline)
+            }
+        }
+    }
+
+    private func read(_ count: Int, _ deadline: Instant) throws(Failure) {
+        while true {
+            switch stream.receive(max(16 << 10, min(count, 1 << 20)), into: input) {
+            case .done: return
+            case .wouldBlock: try wait(forRoom: false, deadline)
+            case .closed(let hadUnread):
+                throw Failure("\(address) closed the connection\(hadUnread ? " before it had read all" : "")", isClosed: true)
+            case .failed(let code): throw .system("lost the connection to \(address)", code)
+            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
+            }
+        }
+    }
+
+    private func wait(forRoom: Bool, _ deadline: Instant) throws(Failure) {
+        while true {
+            // Signals that are blocked do not end a wait.
+            let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))
+            if stream.wait(forRoom: forRoom, until: until) { return }
+            try stop?.check()
+            if monotonicNow() >= deadline { throw Failure("\(address) does not answer", isLate: true) }
+        }
+    }
+}

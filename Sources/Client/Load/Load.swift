@@ -1,0 +1,127 @@
+import ArgumentParsing
+import Base
+import RESP
+
+/// What a load generator asks for.
+package enum Workload: String, CaseIterable, ArgumentValue {
+    /// SET of a random key.
+    case set
+    /// GET of a random key.
+    case get
+    /// INCR of a random counter.
+    case incr
+    /// GET and SET, in the proportion of `--read-ratio`.
+    case mixed
+    /// MULTI, SETs of five random keys, EXEC.
+    case transaction
+
+    static let transactionCommands = 5
+
+    /// Whether it reads keys that should be there.
+    package var reads: Bool { self == .get || self == .mixed }
+    /// Replies that one request gets.
+    var replies: Int { self == .transaction ? Workload.transactionCommands + 2 : 1 }
+}
+
+/// How much of what is sent.
+package struct Load: Sendable {
+    package var workload: Workload
+    /// Connections.
+    package var clients: Int
+    /// Requests on their way on one connection.
+    package var pipeline: Int
+    /// Size of a value in bytes.
+    package var valueBytes: Int
+    /// Number of different keys.
+    package var keys: Int
+    /// Share of GET in `mixed`, 0 to 1.
+    package var readRatio: Double
+    /// Requests a second; nil for as many as are answered.
+    package var rate: Double?
+    /// What the choice of keys is made from.
+    package var seed: UInt64
+    /// Whether keys are taken in order, each once, as for filling a server.
+    package var isSequential = false
+
+    package init(
+        workload: Workload, clients: Int, pipeline: Int, valueBytes: Int, keys: Int, readRatio: Double, rate: Double?,
+        seed: UInt64
+    ) {
+        (self.workload, self.clients, self.pipeline, self.valueBytes) = (workload, clients, pipeline, valueBytes)
+        (self.keys, self.readRatio, self.rate, self.seed) = (keys, readRatio, rate, seed)
+    }
+}
+
+/// Makes requests: whole requests are copied, only the digits of the key are written.
+struct RequestMaker {
+    /// A request with zeros where the key's digits go.
+    private struct Template {
+        let bytes: [UInt8]
+        /// Offset behind the last digit.
+        let digitsEnd: Int
+    }
+
+    private let get: Template
+    private let set: Template
+    private let incr: Template
+    private let multi: [UInt8]
+    private let exec: [UInt8]
+    private let load: Load
+    private var random: RandomGenerator
+    private var nextKey = 0
+
+    init(_ load: Load) {
+        self.load = load
+        random = RandomGenerator(seed: load.seed)
+        var value = [UInt8](repeating: 0, count: load.valueBytes)
+        for index in value.indices { value[index] = 0x21 + UInt8(random.index(below: 94)) }
+        get = RequestMaker.template("GET", "key:", nil)
+        set = RequestMaker.template("SET", "key:", value)
+        incr = RequestMaker.template("INCR", "cnt:", nil)
+        multi = Array("*1\r\n$5\r\nMULTI\r\n".utf8)
+        exec = Array("*1\r\n$4\r\nEXEC\r\n".utf8)
+    }
+
+    /// Keys have 16 bytes: a prefix and 12 digits.
+    private static func template(_ command: String, _ prefix: String, _ value: [UInt8]?) -> Template {
+        let buffer = ByteBuffer()
+        CommandWriter(buffer).command([Array(command.utf8), Array((prefix + "000000000000").utf8)] + (value.map { [$0] } ?? []))
+        let bytes = buffer.view.array
+        let colon = bytes.firstIndex(of: UInt8(ascii: ":")) ?? 0
+        return Template(bytes: bytes, digitsEnd: colon + 13)
+    }
+
+    /// Appends `count` requests.
+    mutating func append(_ count: Int, to output: ByteBuffer) {
+        for _ in 0..<count {
+            switch load.workload {
+            case .set: append(set, to: output)
+            case .get: append(get, to: output)
+            case .incr: append(incr, to: output)
+            case .mixed:
+                let reads = Double(random.next() >> 11) * 0x1p-53 < load.readRatio
+                append(reads ? get : set, to: output)
+            case .transaction:
+                output.append(multi)
+                for _ in 0..<Workload.transactionCommands { append(set, to: output) }
+                output.append(exec)
+            }
+        }
+    }
+
+    @inline(__always)
+    private mutating func append(_ template: Template, to output: ByteBuffer) {
+        let room = output.reserve(template.bytes.count)
+        template.bytes.withUnsafeBytes { room.copyMemory(from: $0) }
+        var key = nextKey
+        if load.isSequential { nextKey += 1 } else { key = random.index(below: load.keys) }
+        var position = template.digitsEnd
+        while key > 0 {
+            position -= 1
+            let (rest, digit) = key.quotientAndRemainder(dividingBy: 10)
+            room[position] = 0x30 + UInt8(truncatingIfNeeded: digit)
+            key = rest
+        }
+        output.commit(template.bytes.count)
+    }
+}

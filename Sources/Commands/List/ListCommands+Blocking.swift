@@ -1,0 +1,57 @@
+import Base
+import Database
+import RESP
+
+// Pops and moves that wait where there is nothing to take.
+extension ListCommands {
+    static func blpop(_ execution: Execution) { blockingPop(execution, .head) }
+    static func brpop(_ execution: Execution) { blockingPop(execution, .tail) }
+
+    private static func blockingPop(_ execution: Execution, _ end: ListValue.End) {
+        let arguments = execution.arguments
+        let keys = 1..<(arguments.count - 1)
+        guard let timeout = execution.timeoutArgument(keys.upperBound) else { return }
+        for index in keys {
+            let key = arguments[index]
+            switch execution.write(ListValue.self, at: key) {
+            case .wrongType: return
+            case .absent: continue
+            case .value(let list):
+                execution.handOver(list, 1, end, of: key)
+                let place = end == .head ? 0 : list.count - 1
+                execution.reply.array(2)
+                execution.reply.bulk(key)
+                execution.reply.bulk(list.element(at: place))
+                list.remove(from: place, limits: execution.limits)
+                notifyPop(end, key, execution)
+                return removed(list, at: key, execution)
+            }
+        }
+        execution.awaitData(Execution.Wish(type: .list, keys: keys, timeout: timeout))
+    }
+
+    static func blmpop(_ execution: Execution) {
+        guard let request = PopRequest(execution, at: 2), let timeout = execution.timeoutArgument(1) else { return }
+        if !pop(request, execution) {
+            execution.awaitData(Execution.Wish(type: .list, keys: request.keys, timeout: timeout))
+        }
+    }
+
+    static func brpoplpush(_ execution: Execution) { blockingMove(execution, from: .tail, to: .head, timeoutAt: 3) }
+
+    static func blmove(_ execution: Execution) {
+        guard let from = end(execution.arguments[3]), let to = end(execution.arguments[4]) else { return execution.syntaxError() }
+        blockingMove(execution, from: from, to: to, timeoutAt: 5)
+    }
+
+    private static func blockingMove(_ execution: Execution, from: ListValue.End, to: ListValue.End, timeoutAt index: Int) {
+        guard let timeout = execution.timeoutArgument(index) else { return }
+        switch execution.write(ListValue.self, at: execution.arguments[1]) {
+        case .wrongType: return
+        case .absent:
+            return execution.awaitData(Execution.Wish(type: .list, keys: 1..<2, timeout: timeout)) { $0.null() }
+        // Nothing is handed over: what was moved is in the other list, where its client finds it.
+        case .value: move(execution, from: from, to: to)
+        }
+    }
+}

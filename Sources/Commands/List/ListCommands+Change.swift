@@ -1,0 +1,173 @@
+import Base
+import Database
+import RESP
+import Scripting
+
+// Changing elements in the middle, and moving between lists.
+extension ListCommands {
+    static func lset(_ execution: Execution) {
+        let arguments = execution.arguments
+        let found = execution.write(ListValue.self, at: arguments[1])
+        guard case .value(let list) = execution.found(found, { $0.error("ERR no such key") }) else { return }
+        guard let index = execution.integerArgument(2) else { return }
+        let place = index < 0 ? index + list.count : index
+        if place < 0 || place >= list.count { return execution.reply.error("ERR index out of range") }
+        list.prepare(forElements: 1, bytes: arguments[3].count, limits: execution.limits)
+        list.set(place, to: PackedElement(arguments[3]), limits: execution.limits)
+        execution.notify(.list, "lset", arguments[1])
+        removed(list, at: arguments[1], execution)
+        execution.reply.ok()
+    }
+
+    static func ltrim(_ execution: Execution) {
+        guard let first = execution.integerArgument(2), let last = execution.integerArgument(3) else { return }
+        let key = execution.arguments[1]
+        let found = execution.write(ListValue.self, at: key)
+        guard case .value(let list) = execution.found(found, { $0.ok() }) else { return }
+        let range = self.range(first, last, count: list.count)
+        execution.reply.ok()
+        execution.notify(.list, "ltrim", key)
+        if range.count == list.count {
+            // Whoever watches the key has lost all the same, as in Redis.
+            if execution.clusterVersion >= .second { execution.noteChange(key) }
+            return
+        }
+        list.remove(from: range.upperBound, count: list.count - range.upperBound, limits: execution.limits)
+        list.remove(from: 0, count: range.lowerBound, limits: execution.limits)
+        removed(list, at: key, execution)
+    }
+
+    static func lrem(_ execution: Execution) {
+        let arguments = execution.arguments
+        guard let wanted = execution.integerArgument(2) else { return }
+        let limits = execution.limits
+        let element = PackedElement(arguments[3])
+        let most = wanted == 0 ? Int.max : Int(clamping: wanted.magnitude)
+        let isThere = execution.change(ListValue.self, at: arguments[1]) { list in
+            let removed: Int
+            if most == 1 {
+                // Where one element is wanted there is no list of places to make.
+                let place = place(of: element, in: list, backwards: wanted < 0)
+                execution.scriptMeter.passed(elements: place.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
+                if let place { list.remove(from: place, limits: limits) }
+                removed = place == nil ? 0 : 1
+            } else {
+                let places = places(of: element, in: list, backwards: wanted < 0, most: most)
+                let last = places.count == most ? places.last : nil
+                execution.scriptMeter.passed(elements: last.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
+                // From the back, so that what is still to go stays where it is.
+                let descending = wanted < 0 ? places : places.reversed()
+                for place in descending { list.remove(from: place, limits: limits) }
+                removed = places.count
+            }
+            execution.reply.integer(removed)
+            if removed == 0 { return false }
+            list.shrink(limits: limits)
+            execution.notify(.list, "lrem", arguments[1])
+            return true
+        }
+        if !isThere { execution.reply.integer(0) }
+    }
+
+    /// Index of the first element equal to `element`, in the order of the search.
+    @inline(__always)
+    private static func place(of element: PackedElement, in list: ListValue, backwards: Bool) -> Int? {
+        var found: Int?
+        var index = backwards ? list.count - 1 : 0
+        if backwards {
+            list.forEachReversed(from: index) { here in
+                if here.equals(element) { found = index }
+                index -= 1
+                return found == nil
+            }
+        } else {
+            list.forEach { here in
+                if here.equals(element) { found = index }
+                index += 1
+                return found == nil
+            }
+        }
+        return found
+    }
+
+    /// Indexes of up to `most` elements equal to `element`, in the order of the search.
+    private static func places(of element: PackedElement, in list: ListValue, backwards: Bool, most: Int) -> [Int] {
+        var places: [Int] = []
+        if backwards {
+            var index = list.count - 1
+            list.forEachReversed(from: index) { here in
+                if here.equals(element) { places.append(index) }
+                index -= 1
+                return places.count < most
+            }
+        } else {
+            var index = 0
+            list.forEach { here in
+                if here.equals(element) { places.append(index) }
+                index += 1
+                return places.count < most
+            }
+        }
+        return places
+    }
+
+    static func linsert(_ execution: Execution) {
+        let arguments = execution.arguments
+        let isAfter = arguments[2].equalsIgnoringCase("after")
+        if !isAfter && !arguments[2].equalsIgnoringCase("before") { return execution.syntaxError() }
+        let found = execution.write(ListValue.self, at: arguments[1])
+        guard case .value(let list) = execution.found(found, { $0.integer(0) }) else { return }
+        let pivot = place(of: PackedElement(arguments[3]), in: list, backwards: false)
+        execution.scriptMeter.passed(elements: pivot ?? list.count)
+        guard let pivot else { return execution.reply.integer(-1) }
+        list.prepare(forElements: 1, bytes: arguments[4].count, limits: execution.limits)
+        list.insert(PackedElement(arguments[4]), at: isAfter ? pivot + 1 : pivot, limits: execution.limits)
+        execution.changed(list, at: arguments[1])
+        execution.notify(.list, "linsert", arguments[1])
+        execution.reply.integer(list.count)
+    }
+
+    // MARK: moving
+
+    static func rpoplpush(_ execution: Execution) { move(execution, from: .tail, to: .head) }
+
+    static func lmove(_ execution: Execution) {
+        guard let from = end(execution.arguments[3]), let to = end(execution.arguments[4]) else { return execution.syntaxError() }
+        move(execution, from: from, to: to)
+    }
+
+    static func move(_ execution: Execution, from: ListValue.End, to: ListValue.End) {
+        let (source, destination) = (execution.arguments[1], execution.arguments[2])
+        let limits = execution.limits
+        let found = execution.write(ListValue.self, at: source)
+        guard case .value(let list) = execution.found(found, { $0.null() }) else { return }
+        let target: ListValue
+        var isNew = false
+        if source.equals(destination) {
+            target = list
+        } else {
+            switch execution.write(ListValue.self, at: destination) {
+            case .wrongType: return
+            case .absent:
+                target = ListValue()
+                isNew = true
+            case .value(let there): target = there
+            }
+        }
+        let index = from == .head ? 0 : list.count - 1
+        let element = list.element(at: index)
+        // A copy: the element's bytes lie in the list that is about to change.
+        let copy = execution.scratch
+        copy.removeAll()
+        copy.append(element.bytes)
+        let moved = element.isInteger ? element : PackedElement(raw: copy.view)
+        list.remove(from: index, limits: limits)
+        target.prepare(forElements: 1, bytes: moved.byteCount, limits: limits)
+        target.push(moved, to, limits: limits)
+        if target !== list { store(target, isNew: isNew, at: destination, execution) }
+        notifyPush(to, destination, execution)
+        notifyPop(from, source, execution)
+        removed(list, at: source, execution)
+        execution.reply.bulk(moved)
+    }
+}

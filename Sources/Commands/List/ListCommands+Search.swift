@@ -1,0 +1,115 @@
+import Base
+import Database
+import RESP
+import Scripting
+
+// LPOS: where elements are.
+extension ListCommands {
+    private struct Search {
+        /// The first match that counts, from 1.
+        var skip = 0
+        var isBackwards = false
+        /// nil: one match, not in an array. 0: all.
+        var count: Int?
+        /// Elements to look at; 0: all.
+        var looks = 0
+    }
+
+    static func lpos(_ execution: Execution) {
+        guard let search = searchOptions(execution) else { return }
+        let arguments = execution.arguments
+        let found = execution.read(ListValue.self, at: arguments[1])
+        let isOne = search.count == nil
+        guard case .value(let list) = execution.found(found, { isOne ? $0.null() : $0.array(0) }) else { return }
+        let reply = execution.reply
+        let array = reply.beginArray()
+        var matches = Matches(PackedElement(arguments[2]), search)
+        var index = search.isBackwards ? list.count - 1 : 0
+        if search.isBackwards {
+            list.forEachReversed(from: index) { here in
+                if matches.look(here) { reply.integer(index) }
+                index -= 1
+                return !matches.isDone
+            }
+        } else {
+            list.forEach { here in
+                if matches.look(here) { reply.integer(index) }
+                index += 1
+                return !matches.isDone
+            }
+        }
+        execution.scriptMeter.passed(elements: search.isBackwards ? list.count - index : index)
+        if !isOne { return reply.end(array, count: matches.count) }
+        if matches.count == 0 { reply.null() }
+    }
+
+    /// A search on its way through a list.
+    private struct Matches {
+        private let element: PackedElement
+        private let most: Int
+        private var skip: Int
+        private var looks: Int
+        /// Matches that count, so far.
+        private(set) var count = 0
+
+        init(_ element: PackedElement, _ search: Search) {
+            self.element = element
+            most = search.count == 0 ? Int.max : search.count ?? 1
+            skip = search.skip
+            looks = search.looks == 0 ? Int.max : search.looks
+        }
+
+        /// Whether nothing further is looked for.
+        @inline(__always) var isDone: Bool { count >= most || looks <= 0 }
+
+        /// Whether the next element is a match that counts.
+        @inline(__always)
+        mutating func look(_ here: PackedElement) -> Bool {
+            looks -= 1
+            if !here.equals(element) { return false }
+            if skip > 0 {
+                skip -= 1
+                return false
+            }
+            count += 1
+            return true
+        }
+    }
+
+    private static func searchOptions(_ execution: Execution) -> Search? {
+        let arguments = execution.arguments
+        var search = Search()
+        var index = 3
+        while index < arguments.count {
+            let word = arguments[index]
+            if index + 1 == arguments.count {
+                execution.syntaxError()
+                return nil
+            }
+            if word.equalsIgnoringCase("rank") {
+                guard let rank = execution.integerArgument(index + 1, in: -Int64.max...Int64.max) else { return nil }
+                if rank == 0 {
+                    execution.reply.error(
+                        "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
+                    )
+                    return nil
+                }
+                search.isBackwards = rank < 0
+                search.skip = Int(rank.magnitude) - 1
+            } else if word.equalsIgnoringCase("count") {
+                guard let count = execution.integerArgument(index + 1, in: 0 ... .max, error: "ERR COUNT can't be negative")
+                else { return nil }
+                search.count = count
+            } else if word.equalsIgnoringCase("maxlen") {
+                guard let looks = execution.integerArgument(index + 1, in: 0 ... .max, error: "ERR MAXLEN can't be negative")
+                else { return nil }
+                search.looks = looks
+            } else {
+                execution.syntaxError()
+                return nil
+            }
+            index += 2
+        }
+        return search
+    }
+}

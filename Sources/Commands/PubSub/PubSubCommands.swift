@@ -1,0 +1,170 @@
+import Base
+import Database
+import RESP
+
+extension PubSubCommands {
+    static func publish(_ execution: Execution) {
+        let receivers = execution.publish(execution.arguments[1], execution.arguments[2])
+        execution.reply.integer(receivers)
+    }
+
+    static func publishToShard(_ execution: Execution) {
+        let receivers = execution.publish(execution.arguments[1], execution.arguments[2], isShard: true)
+        execution.reply.integer(receivers)
+    }
+
+    static func subscribe(_ execution: Execution) { listen(execution, .channel, "subscribe") }
+    static func subscribeToPatterns(_ execution: Execution) { listen(execution, .pattern, "psubscribe") }
+    static func subscribeToShard(_ execution: Execution) { listen(execution, .shard, "ssubscribe") }
+    static func unsubscribe(_ execution: Execution) { stopListening(execution, .channel, "unsubscribe") }
+    static func unsubscribeFromPatterns(_ execution: Execution) { stopListening(execution, .pattern, "punsubscribe") }
+    static func unsubscribeFromShard(_ execution: Execution) { stopListening(execution, .shard, "sunsubscribe") }
+
+    private static func listen(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
+        let (client, arguments) = (execution.item.client, execution.arguments)
+        if refuses(execution, kind, 1..<arguments.count) { return }
+        var missed: [MissedMessages] = []
+        for index in 1..<arguments.count {
+            if execution.listen(kind, arguments[index], client), let one = execution.takeUp(kind, arguments[index], client) {
+                missed.append(one)
+            }
+            confirm(execution, word, arguments[index], kind)
+        }
+        execution.send(missed, to: client)
+    }
+
+    /// KV.SUBSCRIBE channel [FROM offset]: also says which offset the first message has that comes.
+    static func subscribeFrom(_ execution: Execution) {
+        let (client, arguments) = (execution.item.client, execution.arguments)
+        if arguments.count != 2 && (arguments.count != 4 || !arguments[2].equalsIgnoringCase("from")) {
+            return execution.syntaxError()
+        }
+        if execution.historyLimits.isOff {
+            return execution.reply.error("ERR no messages are kept, so they have no offsets (pubsub-history-messages)")
+        }
+        let name = arguments[1]
+        var place: (missed: MissedMessages?, next: UInt64) = (nil, execution.nextOffset(.channel, name))
+        if arguments.count == 4 {
+            guard let offset = parseInteger(arguments[3]), let offset = UInt64(exactly: offset) else {
+                return execution.notInteger()
+            }
+            guard let found = execution.missed(of: name, from: offset) else {
+                return execution.reply.error(text: "ERR the next message of this channel has the offset \(place.next)")
+            }
+            place = found
+        }
+        if refuses(execution, .channel, 1..<2) { return }
+        // What the client says goes before what is remembered of its name.
+        if execution.listen(.channel, name, client) { _ = execution.takeUp(.channel, name, client) }
+        let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: client))
+        reply.push(4)
+        reply.bulk("subscribe")
+        reply.bulk(name)
+        reply.integer(counts.channels + counts.patterns)
+        reply.integer(Int64(clamping: place.next))
+        if let missed = place.missed { execution.send([missed], to: client) }
+    }
+
+    /// Replies an error where the limits don't allow to listen to these arguments, too.
+    private static func refuses(_ execution: Execution, _ kind: TopicKind, _ names: Range<Int>) -> Bool {
+        let (client, arguments) = (execution.item.client, execution.arguments)
+        for index in names where arguments[index].count > Execution.topicBytesMax {
+            execution.reply.error(
+                text:
+                    "ERR a channel or pattern to listen to has \(arguments[index].count) bytes, over the limit of \(Execution.topicBytesMax)"
+            )
+            return true
+        }
+        let bytes = names.reduce(execution.subscriptions.byteCount) { $0 + arguments[$1].count }
+        if bytes > Execution.subscriptionBytesMax && execution.clusterVersion >= .second {
+            let limit = Execution.subscriptionBytesMax
+            execution.reply.error(text: "ERR the names of all subscriptions may have \(limit) bytes, and would have \(bytes)")
+            return true
+        }
+        let counts = execution.subscriptions.counts(of: client)
+        let (own, all) = (counts.channels + counts.patterns + counts.shards, execution.subscriptions.count)
+        let (ownMax, allMax) = (Execution.subscriptionsOfClientMax, Execution.subscriptionsMax)
+        if own + names.count <= ownMax && all + names.count <= allMax { return false }
+        let new = names.reduce(0) { $0 + (execution.subscriptions.find(kind, arguments[$1])?.has(client) == true ? 0 : 1) }
+        if new > 0 && own + new > ownMax {
+            execution.reply.error(text: "ERR a client may have \(ownMax) subscriptions, and this one has \(own)")
+            return true
+        }
+        if new > 0 && all + new > allMax {
+            execution.reply.error(text: "ERR the clients of a cluster may have \(allMax) subscriptions, and they have \(all)")
+            return true
+        }
+        return false
+    }
+
+    private static func stopListening(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
+        let (client, arguments) = (execution.item.client, execution.arguments)
+        if arguments.count > 1 {
+            for index in 1..<arguments.count {
+                execution.stopListening(kind, arguments[index], client)
+                confirm(execution, word, arguments[index], kind)
+            }
+            return
+        }
+        let names = execution.subscriptions.names(of: client, kind)
+        if names.isEmpty { return confirm(execution, word, nil, kind) }
+        for name in names {
+            name.withView {
+                execution.stopListening(kind, $0, client)
+                confirm(execution, word, $0, kind)
+            }
+        }
+    }
+
+    /// Says what the client listens to now: shard channels are counted by themselves.
+    private static func confirm(_ execution: Execution, _ word: StaticString, _ name: ByteView?, _ kind: TopicKind) {
+        let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: execution.item.client))
+        reply.push(3)
+        reply.bulk(word)
+        if let name { reply.bulk(name) } else { reply.null() }
+        reply.integer(kind == .shard ? counts.shards : counts.channels + counts.patterns)
+    }
+
+    // MARK: PUBSUB
+
+    static func channels(_ execution: Execution) { list(execution, .channel) }
+    static func shardChannels(_ execution: Execution) { list(execution, .shard) }
+    static func channelSubscribers(_ execution: Execution) { countSubscribers(execution, .channel) }
+    static func shardSubscribers(_ execution: Execution) { countSubscribers(execution, .shard) }
+    static func patternCount(_ execution: Execution) { execution.reply.integer(execution.subscriptions.topicCounts.patterns) }
+
+    private static func list(_ execution: Execution, _ kind: TopicKind) {
+        let arguments = execution.arguments
+        if arguments.count > 3 {
+            return CommandTable.subcommandSyntaxError(container: "PUBSUB", arguments[1], execution.reply)
+        }
+        let names = execution.subscriptions.names(kind, matching: arguments.count == 3 ? arguments[2] : nil)
+        execution.reply.array(names.count)
+        for name in names { name.withView { execution.reply.bulk($0) } }
+    }
+
+    private static func countSubscribers(_ execution: Execution, _ kind: TopicKind) {
+        let arguments = execution.arguments
+        execution.reply.array((arguments.count - 2) * 2)
+        for index in 2..<max(2, arguments.count) {
+            execution.reply.bulk(arguments[index])
+            execution.reply.integer(execution.subscriptions.find(kind, arguments[index]).map { execution.receiverCount($0) } ?? 0)
+        }
+    }
+
+    static func help(_ execution: Execution) {
+        CommandHelp.reply(
+            "PUBSUB",
+            [
+                "CHANNELS [<pattern>]", "    Return the currently active channels matching a <pattern> (default: '*').",
+                "NUMPAT", "    Return number of subscriptions to patterns.",
+                "NUMSUB [<channel> ...]",
+                "    Return the number of subscribers for the specified channels, excluding",
+                "    pattern subscriptions(default: no channels).",
+                "SHARDCHANNELS [<pattern>]",
+                "    Return the currently active shard level channels matching a <pattern> (default: '*').",
+                "SHARDNUMSUB [<shardchannel> ...]",
+                "    Return the number of subscribers for the specified shard level channel(s)",
+            ], execution.reply)
+    }
+}

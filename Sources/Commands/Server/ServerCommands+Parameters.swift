@@ -1,0 +1,53 @@
+import Base
+import Database
+import RESP
+
+extension ServerCommands {
+    /// KV.SET-PARAMETER name value [name value …]: a node turns CONFIG SET of replicated parameters into it, so that every node answers alike.
+    static func setParameter(_ execution: Execution) {
+        let arguments = execution.arguments
+        if arguments.count % 2 != 1 { return CommandTable.wrongArgumentCount("kv.set-parameter", execution.reply) }
+        var values = execution.parameters
+        var volatileChannels: ByteView?
+        var sentinelNames: ByteView?
+        var passwordHash: ByteView?
+        for index in stride(from: 1, to: arguments.count, by: 2) {
+            let (name, text) = (arguments[index], arguments[index + 1])
+            if name.equalsIgnoringCase(ClusterParameter.notification.name) {
+                guard let kinds = KeyspaceEventKinds(text) else {
+                    return execution.reply.error(text: "ERR \(KeyspaceEventKinds.objection)")
+                }
+                values.notified = kinds
+            } else if name.equalsIgnoringCase(Execution.volatileChannelsParameter) {
+                volatileChannels = text
+            } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(SentinelNames.parameter) {
+                if SentinelNames.names(text) == nil { return execution.reply.error(text: "ERR \(SentinelNames.objection)") }
+                sentinelNames = text
+            } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(AccessParameters.passwordHash) {
+                if !text.isEmpty && !Rules.isHash(text.array) {
+                    return execution.reply.error(text: "ERR \(RuleError.badHash.rawValue)")
+                }
+                passwordHash = text
+            } else if let parameter = ClusterParameter.named(name), parameter.version <= execution.clusterVersion {
+                guard let value = parameter.value(text), parameter.range.contains(value) else {
+                    return execution.reply.error("ERR value is not an integer or out of range")
+                }
+                _ = parameter.path(&values, Int(value))
+            } else {
+                return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
+            }
+        }
+        if let volatileChannels, let objection = execution.setVolatileChannels(volatileChannels) {
+            return execution.reply.error(text: objection)
+        }
+        if let sentinelNames { execution.setSentinelNames(sentinelNames) }
+        if let passwordHash { execution.requirePassword(passwordHash) }
+        if execution.access.parameters != values.access { execution.deliveries.accessChanged() }
+        execution.access.parameters = values.access
+        execution.limits = values.collections
+        execution.notified = values.notified
+        execution.setHistoryLimits(values.history)
+        execution.scriptLimits = values.scripts
+        execution.reply.ok()
+    }
+}

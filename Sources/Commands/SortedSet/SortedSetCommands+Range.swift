@@ -1,0 +1,206 @@
+import Base
+import Database
+import RESP
+
+// Ranges: returned, stored, removed; and popping from either end.
+extension SortedSetCommands {
+    static func zrange(_ execution: Execution) { replyRange(execution, by: nil, isReversed: nil) }
+    static func zrevrange(_ execution: Execution) { replyRange(execution, by: .rank, isReversed: true) }
+    static func zrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: false) }
+    static func zrevrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: true) }
+    static func zrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: false) }
+    static func zrevrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: true) }
+
+    private static func replyRange(_ execution: Execution, by: SortedSetRange.By?, isReversed: Bool?) {
+        guard let range = SortedSetRange.parse(execution, from: 2, by: by, isReversed: isReversed, stores: false) else { return }
+        let found = execution.read(SortedSetValue.self, at: execution.arguments[1])
+        guard case .value(let value) = execution.found(found, { $0.array(0) }) else { return }
+        let reply = execution.reply
+        let ranks = range.ranks(in: value)
+        beginMembers(ranks.count, withScores: range.withScores, reply)
+        range.forEach(ranks, of: value) { member, score in
+            replyMember(member, score, withScores: range.withScores, reply)
+        }
+    }
+
+    static func zrangestore(_ execution: Execution) {
+        guard let range = SortedSetRange.parse(execution, from: 3, by: nil, isReversed: nil, stores: true) else { return }
+        let (seed, limits) = (execution.keyspace.seed, execution.limits)
+        let result = SortedSetValue()
+        switch execution.write(SortedSetValue.self, at: execution.arguments[2]) {
+        case .wrongType: return
+        case .absent: execution.noteMiss(execution.arguments[2])
+        case .value(let value):
+            let ranks = range.ranks(in: value)
+            if case .ranks = range.kind {
+                result.prepare(sizeHint: ranks.count, memberBytesMax: 0, seed: seed, limits: limits)
+            }
+            range.forEach(ranks, of: value) { member, score in
+                member.withBytes { result.put($0, score: score, old: nil, seed: seed, limits: limits) }
+            }
+        }
+        replace(execution.arguments[1], with: result, "zrangestore", execution)
+    }
+
+    /// Stores a result, or deletes the key where nothing is in it; replies the count.
+    static func replace(_ key: ByteView, with result: SortedSetValue, _ event: StaticString, _ execution: Execution) {
+        if result.count == 0 {
+            execution.delete(key)
+        } else {
+            execution.setCollection(key, result)
+            execution.notify(.sortedSet, event, key)
+        }
+        execution.reply.integer(result.count)
+    }
+
+    // MARK: removing
+
+    static func zremrangebyrank(_ execution: Execution) {
+        guard let first = execution.integerArgument(2), let last = execution.integerArgument(3) else { return }
+        remove(execution, "zremrangebyrank") { ListCommands.range(first, last, count: $0.count) }
+    }
+
+    static func zremrangebyscore(_ execution: Execution) {
+        guard let range = ScoreRange(execution.arguments[2], execution.arguments[3]) else {
+            return execution.reply.error("ERR min or max is not a float")
+        }
+        remove(execution, "zremrangebyscore") { range.ranks(in: $0) }
+    }
+
+    static func zremrangebylex(_ execution: Execution) {
+        guard let range = MemberRange(execution.arguments[2], execution.arguments[3]) else {
+            return execution.reply.error("ERR min or max not valid string range item")
+        }
+        remove(execution, "zremrangebylex", single: range.single) { range.ranks(in: $0) }
+    }
+
+    /// Removes a range. One that can hold no member but `single`, where all members have the same score, needs no rank in a large set.
+    @inline(__always)
+    private static func remove(
+        _ execution: Execution, _ event: StaticString, single: ByteView? = nil, _ ranks: (SortedSetValue) -> Range<Int>
+    ) {
+        let key = execution.arguments[1]
+        let found = execution.write(SortedSetValue.self, at: key)
+        guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
+        if let single, !value.isPacked {
+            let isRemoved = value.remove(single, seed: execution.keyspace.seed, hasFirstScore: true)
+            if isRemoved {
+                execution.notify(.sortedSet, event, key)
+                execution.changed(value, at: key)
+            }
+            return execution.reply.integer(isRemoved ? 1 : 0)
+        }
+        let range = ranks(value)
+        value.remove(fromRank: range.lowerBound, count: range.count, seed: execution.keyspace.seed)
+        if !range.isEmpty {
+            execution.notify(.sortedSet, event, key)
+            execution.changed(value, at: key)
+        }
+        execution.reply.integer(range.count)
+    }
+
+    // MARK: popping
+
+    static func zpopmin(_ execution: Execution) { pop(execution, highest: false) }
+    static func zpopmax(_ execution: Execution) { pop(execution, highest: true) }
+
+    private static func pop(_ execution: Execution, highest: Bool) {
+        let arguments = execution.arguments
+        if arguments.count > 3 { return execution.syntaxError() }
+        var wanted: Int?
+        if arguments.count == 3 {
+            wanted = execution.countArgument(2)
+            if wanted == nil { return }
+        }
+        let found = execution.write(SortedSetValue.self, at: arguments[1])
+        guard case .value(let value) = execution.found(found, { $0.array(0) }) else { return }
+        if wanted == 0 { return execution.reply.array(0) }
+        let count = min(wanted ?? 1, value.count)
+        // Pairs are arrays of their own where a count was given, in RESP3.
+        if wanted == nil { execution.reply.array(2) } else { execution.reply.pairs(count) }
+        popAndReply(value, count, highest: highest, wanted == nil ? .flat : .pairs, at: arguments[1], execution)
+    }
+
+    /// How members that are popped stand in the reply with their scores.
+    enum PopShape {
+        /// One behind the other.
+        case flat
+        /// As `ReplyWriter.pairs` has them.
+        case pairs
+        /// As arrays, in both protocols.
+        case arrays
+    }
+
+    static func popAndReply(
+        _ value: SortedSetValue, _ count: Int, highest: Bool, _ shape: PopShape, at key: ByteView, _ execution: Execution
+    ) {
+        let reply = execution.reply
+        let body: (PackedElement, Double) -> Bool = { member, score in
+            switch shape {
+            case .flat: break
+            case .pairs: reply.pair()
+            case .arrays: reply.array(2)
+            }
+            reply.bulk(member)
+            reply.score(score)
+            return true
+        }
+        if highest {
+            value.forEachReversed(from: value.count - 1, limit: count, body)
+        } else {
+            value.forEach(limit: count, body)
+        }
+        value.remove(fromRank: highest ? value.count - count : 0, count: count, seed: execution.keyspace.seed)
+        execution.notify(.sortedSet, highest ? "zpopmax" : "zpopmin", key)
+        execution.changed(value, at: key)
+    }
+
+    /// What ZMPOP and BZMPOP ask for: of the first of some keys that holds a sorted set, so many members from an end.
+    struct PopRequest {
+        let keys: Range<Int>
+        let highest: Bool
+        var count = 1
+
+        /// Reads the words from the number of keys on. Nil after the error was replied.
+        init?(_ execution: Execution, at first: Int) {
+            let arguments = execution.arguments
+            let error: StaticString = "ERR numkeys should be greater than 0"
+            guard let keys = execution.integerArgument(first, in: 1 ... .max, error: error) else { return nil }
+            self.keys = (first + 1)..<(first + 1 + min(keys, arguments.count))
+            highest = keys < arguments.count - first - 1 && arguments[first + 1 + keys].equalsIgnoringCase("max")
+            if keys >= arguments.count - first - 1 || !highest && !arguments[first + 1 + keys].equalsIgnoringCase("min") {
+                execution.syntaxError()
+                return nil
+            }
+            guard let count = execution.popCountOption(self.keys.upperBound + 1) else { return nil }
+            self.count = count
+        }
+    }
+
+    static func zmpop(_ execution: Execution) {
+        guard let request = PopRequest(execution, at: 1) else { return }
+        if !pop(request, execution) { execution.reply.nullArray() }
+    }
+
+    /// Carries out ZMPOP. False where no key holds a sorted set: nothing is replied.
+    static func pop(_ request: PopRequest, _ execution: Execution) -> Bool {
+        for index in request.keys {
+            let key = execution.arguments[index]
+            switch execution.write(SortedSetValue.self, at: key) {
+            case .wrongType: return true
+            case .absent: continue
+            case .value(let value):
+                let count = min(request.count, value.count)
+                if execution.command.flags.contains(.blocking) {
+                    execution.handOver(value, count, highest: request.highest, of: key)
+                }
+                execution.reply.array(2)
+                execution.reply.bulk(key)
+                execution.reply.array(count)
+                popAndReply(value, count, highest: request.highest, .arrays, at: key, execution)
+                return true
+            }
+        }
+        return false
+    }
+}

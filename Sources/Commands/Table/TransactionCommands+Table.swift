@@ -1,0 +1,35 @@
+import Database
+
+// The data of the commands about transactions. The node with the connection gathers what stands between MULTI and EXEC.
+enum TransactionCommands {
+    private static let usual: CommandFlags = [.noScript, .loading, .stale, .fast, .allowBusy]
+
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "multi", arity: 1, usual, [.transaction], group: .transactions, since: "1.2.0", complexity: "O(1)",
+            summary: "Begins a transaction: the commands that follow wait for EXEC."),
+        CommandDefinition(
+            "exec", arity: 1, [.noScript, .loading, .stale, .skipSlowLog], [.transaction], group: .transactions, since: "1.2.0",
+            complexity: "Depends on the commands of the transaction.",
+            summary: "Carries out the commands since MULTI as one."),
+        CommandDefinition(
+            "discard", arity: 1, usual, [.transaction], group: .transactions, since: "2.0.0",
+            complexity: "O(N) for N commands since MULTI", summary: "Forgets the commands since MULTI."),
+        CommandDefinition(
+            "watch", "key:k...",
+            arity: -2, usual, [.transaction], keys: [.keys(from: 1, [.readOnly])],
+            group: .transactions, since: "2.2.0", complexity: "O(N) for N keys",
+            summary: "Lets the next EXEC carry out nothing if one of the keys has changed by then.", scope: .write,
+            body: watch),
+        CommandDefinition(
+            "unwatch", arity: 1, usual, [.transaction], group: .transactions, since: "2.2.0",
+            complexity: "O(N) for N watched keys",
+            summary: "Forgets the watched keys.", scope: .write, body: unwatch),
+        CommandDefinition(
+            "kv.once", "id command [arg...]",
+            arity: -3, [.write, .noScript, .movableKeys, .blocking], group: .coracle, since: "0.2.0",
+            complexity: "That of the command.",
+            summary: "Carries out a command once and repeats its reply for the same id, also through another node.",
+            body: once),
+    ]
+}

@@ -1,0 +1,20 @@
+/// The counts of HyperLogLogs that this node has lately worked out, by the version of the value, which no other value has. Not
+/// replicated.
+package struct HyperLogLogCounts {
+    private static let places = 256
+    private var versions = [UInt64](repeating: 0, count: places)
+    private var counts = [UInt64](repeating: 0, count: places)
+
+    package subscript(version: UInt64) -> UInt64? {
+        get {
+            let place = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
+            return version != 0 && versions[place] == version ? counts[place] : nil
+        }
+        set {
+            guard let newValue, version != 0 else { return }
+            let place = Int(truncatingIfNeeded: version % UInt64(HyperLogLogCounts.places))
+            versions[place] = version
+            counts[place] = newValue
+        }
+    }
+}

@@ -1,0 +1,16 @@
+import CLinux
+import Glibc
+
+/// The lines of a file with secrets or a password, without the empty ones; one at least.
+package func secretLines(of path: String) throws(SecurityError) -> [[UInt8]] {
+    let bytesMax = 4096
+    guard let file = fopen(path, "re") else { throw SecurityError("can't read \(path): \(errorText(coracle_errno()))") }
+    defer { fclose(file) }
+    var bytes = [UInt8](repeating: 0, count: bytesMax + 1)
+    let count = Int(fread(&bytes, 1, bytesMax + 1, file))
+    if ferror(file) != 0 { throw SecurityError("can't read \(path): \(errorText(coracle_errno()))") }
+    if count > bytesMax { throw SecurityError("\(path) is longer than \(bytesMax) bytes") }
+    let lines = bytes[..<count].split { $0 == 0x0A || $0 == 0x0D }
+    if lines.isEmpty { throw SecurityError("\(path) is empty") }
+    return lines.map { Array($0) }
+}

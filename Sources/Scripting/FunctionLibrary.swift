@@ -1,0 +1,148 @@
+import Base
+import Database
+import Lua
+import RESP
+
+/// A function that a library registered.
+struct ScriptFunction {
+    let name: [UInt8]
+    let description: [UInt8]?
+    let flags: ScriptFlags
+    let callback: Value
+}
+
+/// A library of functions, as it was loaded. Its source is a system record of the kind `script`, whose key is `f` and the name.
+struct FunctionLibrary {
+    let name: [UInt8]
+    /// In order of their names.
+    let functions: [ScriptFunction]
+    /// What it needs of the engine's memory.
+    fileprivate let units: [Engine.Unit]
+}
+
+extension ScriptEngine {
+    /// Of the sources of all libraries.
+    static let librariesBytesMax = 16 << 20
+    /// Of all libraries, from version 3 on.
+    static let functionsMax = 10_000
+    static let tooManyFunctions = "ERR the libraries would have more than \(functionsMax) functions, which is the limit"
+
+    /// All libraries in order of their names, made anew after a start.
+    func loadedLibraries() -> [FunctionLibrary] {
+        if let libraries { return libraries }
+        var sources: [(name: [UInt8], source: [UInt8])] = []
+        host.execution.forEachRecord(.script) { key, value, _ in
+            if key[0] == UInt8(ascii: "f") { sources.append((key.dropFirst(1).array, value.array)) }
+        }
+        sources = sources.ordered { $0.name.lexicographicallyPrecedes($1.name) }
+        var all: [FunctionLibrary] = []
+        for (_, source) in sources {
+            // One that this build can't load any more has no functions; its source stays.
+            if case .success(let library) = source.withView({ load($0, isNew: false) }) { all.append(library) }
+        }
+        libraries = all
+        return all
+    }
+
+    /// A function by its name, in any case.
+    func function(_ name: ByteView) -> ScriptFunction? {
+        for library in loadedLibraries() {
+            for function in library.functions where function.name.withView({ ScriptEngine.isSame($0, name) }) { return function }
+        }
+        return nil
+    }
+
+    private static func isSame(_ a: ByteView, _ b: ByteView) -> Bool {
+        a.count == b.count && (0..<a.count).allSatisfy { lowercased(a[$0]) == lowercased(b[$0]) }
+    }
+
+    struct LoadError: Error {
+        let text: [UInt8]
+        init(_ text: String) { self.text = Array(text.utf8) }
+        init(_ text: [UInt8]) { self.text = text }
+    }
+
+    /// Runs the source of a library, which registers its functions.
+    ///
+    /// - Parameter isNew: whether `newSourceLimits` count.
+    func load(_ source: ByteView, isNew: Bool) -> Result<FunctionLibrary, LoadError> {
+        var header = ScriptHeader()
+        if let objection = ScriptHeader.readLibrary(source, into: &header) { return .failure(LoadError(objection)) }
+        engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
+        host.countsRegistrations = isNew
+        host.execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
+        let script: Engine.Unit
+        do throws(Engine.CompileError) {
+            script = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_function"))
+        } catch { return .failure(LoadError(Array("ERR Error compiling function: ".utf8) + error.message)) }
+        host.beginLoading()
+        engine.beginLibrary(seed: 0, globals: loadGlobals)
+        engine.call(script.function, with: [])
+        let progress = resumeLoading()
+        host.execution.scriptSlice -= engine.instructionsUsed
+        var error: LoadError?
+        if case .finished = progress {
+            if host.registered.isEmpty { error = LoadError("ERR No functions registered") }
+        } else if case .exceeded(.instructions) = progress {
+            error = LoadError(
+                "ERR Error registering functions: FUNCTION LOAD timeout: the source was stopped after \(engine.limits.instructionsMax) instructions, which is the limit"
+            )
+        } else {
+            let text = failure(progress)
+            error = LoadError(Array("ERR Error registering functions: ".utf8) + text.view.array)
+        }
+        let functions = error == nil ? host.registered : []
+        host.endLoading()
+        let objects = engine.endLibrary(keeping: functions.map(\.callback))
+        if let error {
+            for unit in [objects, script] { engine.discard(unit) }
+            return .failure(error)
+        }
+        return .success(
+            FunctionLibrary(
+                name: header.name, functions: functions.ordered { $0.name.lexicographicallyPrecedes($1.name) },
+                units: [objects, script]))
+    }
+
+    /// What speaks against adding libraries in place of those of their names: two functions may not have one name.
+    func objection(to libraries: [FunctionLibrary], areNew: Bool) -> String? {
+        let replaced = Set(libraries.map(\.name))
+        let others = loadedLibraries().filter { !replaced.contains($0.name) }
+        let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
+        if areNew && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
+        host.execution.scriptSlice -= count * 100
+        func key(_ function: ScriptFunction) -> [UInt8] { function.name.map { lowercased($0) } }
+        var taken = Set(others.flatMap(\.functions).map(key))
+        for library in libraries {
+            if let function = library.functions.first(where: { taken.contains(key($0)) }) {
+                return "ERR Function \(String(decoding: function.name, as: UTF8.self)) already exists"
+            }
+            taken.formUnion(library.functions.map(key))
+        }
+        return nil
+    }
+
+    /// Adds a library in place of the one of its name.
+    func add(_ library: FunctionLibrary) {
+        removeLibrary(library.name)
+        var all = loadedLibraries()
+        all.insert(library, at: all.firstIndex { library.name.lexicographicallyPrecedes($0.name) } ?? all.count)
+        libraries = all
+    }
+
+    /// Forgets a library, if there is one of the name.
+    func removeLibrary(_ name: [UInt8]) {
+        var all = loadedLibraries()
+        host.execution.scriptSlice -= all.count * 20
+        guard let place = all.firstIndex(where: { $0.name == name }) else { return }
+        discard(all.remove(at: place))
+        libraries = all
+    }
+
+    func removeLibraries() {
+        for library in libraries ?? [] { discard(library) }
+        libraries = []
+    }
+
+    func discard(_ library: FunctionLibrary) { for unit in library.units { engine.discard(unit) } }
+}

@@ -1,0 +1,52 @@
+import Base
+import Database
+
+/// Commands that scripts have called, found by the bytes of their names: scripts call the same few again and again. No reference is counted, as the
+/// table keeps its commands. Each node has its own history, so a hit must give exactly what the table would.
+final class KnownCommands {
+    private struct Slot {
+        var name: UInt64
+        /// Zero bytes in front leave `name` as it is.
+        var length: Int
+        var command: Unmanaged<Command>
+    }
+
+    private static let count = 64
+    private let slots: UnsafeMutablePointer<Slot?>
+
+    init() {
+        slots = .allocate(capacity: KnownCommands.count)
+        slots.initialize(repeating: nil, count: KnownCommands.count)
+    }
+
+    deinit { slots.deallocate() }
+
+    /// What was noted with the name; nil where nothing was, or something else since.
+    @inline(__always)
+    func find(_ name: ByteView) -> Unmanaged<Command>? {
+        guard let word = KnownCommands.word(name), let slot = slots[KnownCommands.place(word)], slot.name == word,
+            slot.length == name.count
+        else {
+            return nil
+        }
+        return slot.command
+    }
+
+    /// Notes a command with a body. One whose name is long, or that has subcommands, isn't found.
+    func note(_ name: ByteView, _ command: Command) {
+        guard let word = KnownCommands.word(name), command.words == 1, !command.isContainer else { return }
+        slots[KnownCommands.place(word)] = Slot(name: word, length: name.count, command: Unmanaged.passUnretained(command))
+    }
+
+    /// The bytes of a name that has no more than eight.
+    @inline(__always)
+    private static func word(_ name: ByteView) -> UInt64? {
+        if name.count == 0 || name.count > 8 { return nil }
+        var word: UInt64 = 0
+        for index in 0..<name.count { word = word << 8 | UInt64(name[index]) }
+        return word
+    }
+
+    @inline(__always)
+    private static func place(_ word: UInt64) -> Int { Int(truncatingIfNeeded: (word &* 0x9E37_79B9_7F4A_7C15) >> 58) }
+}

@@ -1,0 +1,30 @@
+import Base
+import Database
+import Lua
+import RESP
+
+extension ScriptEngine: ScriptRunner {
+    func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool { script(hash, source, reply) != nil }
+    func flags(ofCalled digits: ByteView) -> ScriptFlags? { calledBefore(digits)?.header.flags }
+    func flags(ofFunction name: ByteView) -> ScriptFlags? { function(name)?.flags }
+    func loadFunctions() -> Int { loadedLibraries().reduce(0) { $0 + $1.functions.count } }
+    func letScriptsAsk(_ node: any ScriptNode) { host.node = node }
+
+    var callsCommands: Bool { host.isRunning }
+    var hasWritten: Bool { host.hasWritten }
+    var instructions: (used: Int, limit: Int) { (engine.instructionsUsed, engine.limits.instructionsMax) }
+    var bytesUsed: Int { engine.bytesUsed }
+}
+
+extension ScriptingCommands {
+    /// The runner of a table that has these commands.
+    package static func makeRunner(_ execution: Execution) -> any ScriptRunner { ScriptEngine(execution) }
+
+    static func engine(of execution: Execution) -> ScriptEngine { engine(execution.runnerForWork()) }
+
+    /// `as?` would search the runtime's tables at every call.
+    static func engine(_ runner: any ScriptRunner) -> ScriptEngine {
+        check(type(of: runner) == ScriptEngine.self, "a table with the commands of scripts has their runner")
+        return unsafeDowncast(runner, to: ScriptEngine.self)
+    }
+}

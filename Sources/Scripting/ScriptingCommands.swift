@@ -1,0 +1,134 @@
+import Base
+import Database
+import RESP
+
+extension ScriptingCommands {
+    static func eval(_ execution: Execution) { run(execution, isReadOnly: false) }
+    static func evalReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
+    static func evalHash(_ execution: Execution) { runKnown(execution, isReadOnly: false) }
+    static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
+
+    /// How many of the words are keys; nil after the error was replied.
+    private static func keyCount(_ execution: Execution) -> Int? {
+        guard let count = parseInteger(execution.arguments[2]) else {
+            execution.notInteger()
+            return nil
+        }
+        if count > Int64(execution.arguments.count - 3) {
+            execution.reply.error("ERR Number of keys can't be greater than number of args")
+            return nil
+        }
+        if count < 0 {
+            execution.reply.error("ERR Number of keys can't be negative")
+            return nil
+        }
+        return Int(count)
+    }
+
+    private static func run(_ execution: Execution, isReadOnly: Bool) {
+        guard let keys = keyCount(execution) else { return }
+        let source = execution.arguments[1]
+        guard let hash = hash(of: source, execution) else { return }
+        let engine = engine(of: execution)
+        guard let script = engine.script(hash, source, execution.reply), mayRun(script, isReadOnly, execution) else { return }
+        engine.run(script, keys: keys, isReadOnly: isReadOnly)
+        // Its node has had it kept before (`ScriptRoute`).
+        if execution.isRead { return }
+        // Behind the run: keeping it may forget others, and where there is no room the script itself. That is no reason not to run it.
+        if execution.isSuspended {
+            return execution.whenOver { [unowned execution] in _ = execution.keepScript(hash, source, isLoaded: false) }
+        }
+        _ = execution.keepScript(hash, source, isLoaded: false)
+    }
+
+    /// The hash of a source; nil after the error was replied for one that no version has accepted, which would take long to hash.
+    private static func hash(of source: ByteView, _ execution: Execution) -> [UInt8]? {
+        if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .third {
+            return SHA1.hash(source)
+        }
+        execution.reply.error(
+            text: "ERR Error compiling script (new function): source text of \(source.count) bytes, and "
+                + "\(ScriptEngine.newSourceLimits.sourceBytesMax) are the limit")
+        return nil
+    }
+
+    /// Whoever says what a script does has to say that it only reads.
+    private static func mayRun(_ script: ScriptEngine.Script, _ isReadOnly: Bool, _ execution: Execution) -> Bool {
+        if !isReadOnly || script.header.byteCount == 0 || script.header.flags.contains(.noWrites) { return true }
+        let reply = execution.reply
+        execution.withinSlice { reply.error("ERR Can not execute a script with write flag using *_ro command.") }
+        return false
+    }
+
+    private static func runKnown(_ execution: Execution, isReadOnly: Bool) {
+        let unknown: StaticString = "NOSCRIPT No matching script. Please use EVAL."
+        // What has another length is no hash, whatever follows it.
+        if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
+        guard let keys = keyCount(execution) else { return }
+        if let engine = execution.scriptRunner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
+            execution.scriptMeter.willWork?()
+            if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
+            return
+        }
+        guard let hash = SHA1.hash(digits: execution.arguments[1]), let source = execution.script(hash) else {
+            return execution.reply.error(unknown)
+        }
+        let engine = engine(of: execution)
+        guard let script = engine.script(hash, source, execution.reply) else { return }
+        engine.noteCall(script)
+        if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
+    }
+
+    // MARK: SCRIPT
+
+    static func scriptLoad(_ execution: Execution) {
+        let source = execution.arguments[2]
+        guard let hash = hash(of: source, execution) else { return }
+        if engine(of: execution).script(hash, source, execution.reply) == nil { return }
+        let (objection, reply) = (execution.keepScript(hash, source, isLoaded: true), execution.reply)
+        execution.withinSlice {
+            if let objection { return reply.error(text: objection) }
+            SHA1.digits(of: hash).withView { reply.bulk($0) }
+        }
+    }
+
+    static func scriptExists(_ execution: Execution) {
+        let arguments = execution.arguments
+        execution.reply.array(arguments.count - 2)
+        for index in 2..<arguments.count {
+            let isKnown = SHA1.hash(digits: arguments[index]).map { execution.script($0) != nil } ?? false
+            execution.reply.integer(isKnown ? 1 : 0)
+        }
+    }
+
+    static func scriptFlush(_ execution: Execution) {
+        let arguments = execution.arguments
+        if arguments.count > 3 || arguments.count == 3 && !Execution.isFlushMode(arguments[2]) {
+            return execution.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+        }
+        execution.forgetScripts()
+        execution.reply.ok()
+    }
+
+    /// None is at work when this is carried out: the node answers beside one.
+    static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
+
+    static func scriptDebug(_ execution: Execution) {
+        let word = execution.arguments[2]
+        if word.equalsIgnoringCase("no") { return execution.reply.ok() }
+        if !word.equalsIgnoringCase("yes") && !word.equalsIgnoringCase("sync") {
+            return execution.reply.error("ERR Use SCRIPT DEBUG YES/SYNC/NO")
+        }
+        execution.reply.error("ERR there is no debugger for scripts; use SCRIPT DEBUG NO")
+    }
+
+    static func scriptHelp(_ execution: Execution) {
+        CommandHelp.reply(
+            "SCRIPT",
+            [
+                "DEBUG NO", "    There is no debugger.", "EXISTS <sha1> [<sha1> ...]", "    Tell which scripts are known.",
+                "FLUSH [ASYNC|SYNC]", "    Forget all scripts, on every node.", "KILL", "    End the script at work.",
+                "LOAD <script>", "    Keep a script for EVALSHA, on every node.",
+            ], execution.reply)
+    }
+}

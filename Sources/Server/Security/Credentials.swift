@@ -1,0 +1,75 @@
+import Base
+import CLinux
+import Glibc
+import Node
+import Posix
+
+/// A node's certificates and secrets, as their files had them at one moment.
+package struct Credentials {
+    var clients: (any TLSContext)?
+    var peers: (any TLSContext)?
+    var secrets: [[UInt8]] = []
+    /// Why others will refuse a certificate. A node starts all the same, as its clock may be set later; a reload changes nothing.
+    package var flaws: [String] = []
+
+    /// A recorded handshake lets anybody try secrets at leisure.
+    private static let secretBytesMin = 32
+    private static let secretsMax = 4
+
+    /// Reads the files.
+    package init(_ options: SecurityOptions) throws(SecurityError) {
+        if let files = options.files {
+            clients = try files.load()
+            if let flaw = Credentials.flawOfDates(clients?.certificate) { note(flaw, files) }
+        }
+        if let files = options.peerFiles {
+            let context = try files.load()
+            if let flaw = PeerAdmission.flaw(of: context.certificate?.names ?? [], cluster: options.cluster, node: options.node) {
+                let name = PeerAdmission.certificateName(cluster: options.cluster, node: options.node)
+                throw SecurityError(
+                    "the certificate in \(files.certificate ?? "") \(flaw): it needs the subjectAltName URI:\(name)")
+            }
+            if let flaw = Credentials.flawOfDates(context.certificate) ?? Credentials.flawInTrial(context) { note(flaw, files) }
+            peers = context
+        }
+        if let path = options.secretPath {
+            secrets = try secretLines(of: path)
+            if secrets.count > Credentials.secretsMax || secrets.contains(where: { $0.count < Credentials.secretBytesMin }) {
+                throw SecurityError(
+                    "\(path) must have 1 to \(Credentials.secretsMax) lines of at least \(Credentials.secretBytesMin) characters; "
+                        + "make one with 'head -c 32 /dev/urandom | base64'")
+            }
+        }
+    }
+
+    /// When the first of the certificates expires.
+    var expiry: WallTime? { [clients, peers].compactMap { $0?.certificate?.notAfter }.min() }
+
+    private mutating func note(_ flaw: String, _ files: TLSFiles) {
+        let text = "the certificate in \(files.certificate ?? "") \(flaw)"
+        if !flaws.contains(text) { flaws.append(text) }
+    }
+
+    private static func flawOfDates(_ certificate: Certificate?) -> String? {
+        guard let certificate else { return nil }
+        let now = SystemClock.wall()
+        if certificate.notAfter < now { return "expired at \(timestamp(certificate.notAfter))" }
+        return now < certificate.notBefore ? "is not valid before \(timestamp(certificate.notBefore))" : nil
+    }
+
+    /// A handshake of the node with itself shows what another node with the same authorities would say.
+    private static func flawInTrial(_ context: any TLSContext) -> String? {
+        let (there, back, plaintext) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
+        do throws(SecurityError) {
+            let dialler = try context.session(.peer(isDialler: true), output: there)
+            let acceptor = try context.session(.peer(isDialler: false), output: back)
+            while !there.isEmpty {
+                try acceptor.receive(there.view, into: plaintext)
+                there.removeAll()
+                try dialler.receive(back.view, into: plaintext)
+                back.removeAll()
+            }
+            return nil
+        } catch { return "fails in a handshake of this node with itself (\(error))" }
+    }
+}

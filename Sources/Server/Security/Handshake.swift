@@ -1,0 +1,128 @@
+import Base
+import Node
+import Posix
+
+/// The beginning of a connection on a guarded port, from bytes to bytes: what is spoken, then TLS, then for nodes `PeerAdmission`.
+final class Handshake {
+    enum Origin {
+        case accepted(local: SocketAddress)
+        case dialled(NodeID?)
+    }
+
+    private enum Phase { case unknown, tls, admission, done }
+
+    let socket: SocketID
+    let purpose: SocketPurpose
+    let address: SocketAddress
+    var origin: Origin
+    /// Never, while the connection is being made.
+    var deadline = Instant.never
+    /// From and for the network.
+    let input = ByteBuffer()
+    let output = ByteBuffer()
+    /// In the end: what came behind the handshake.
+    let plaintext = ByteBuffer()
+    var hasInputEnded = false
+    /// It waits for its share of a turn.
+    var isQueued = false
+    var isPaused = false
+    private(set) var session: (any TLSSession)?
+    private(set) var admission: PeerAdmission?
+    private var phase = Phase.unknown
+
+    init(_ socket: SocketID, purpose: SocketPurpose, address: SocketAddress, origin: Origin) {
+        self.socket = socket
+        self.purpose = purpose
+        self.address = address
+        self.origin = origin
+    }
+
+    var isDone: Bool { phase == .done }
+    var isDialled: Bool { if case .dialled = origin { true } else { false } }
+    /// Nothing has come.
+    var isSilent: Bool { input.passed + input.count == 0 }
+    /// The other end without its port.
+    private(set) lazy var host = address.text.split(separator: ":", omittingEmptySubsequences: false).dropLast().joined(
+        separator: ":")
+
+    /// Goes on as far as `input` allows.
+    ///
+    /// - Throws: why there is no connection; `output` has what the other side is told of it.
+    func advance(_ options: SecurityOptions, _ credentials: Credentials) throws(SecurityError) {
+        if phase == .unknown { try choose(options, credentials) }
+        if phase == .unknown { return }
+        if let session { try session.receive(input.view, into: plaintext) } else { plaintext.append(input.view) }
+        input.consume(input.count)
+        if phase == .tls && session?.isEstablished == true { phase = purpose == Purpose.peers ? .admission : .done }
+        if phase == .admission { try admit(options, credentials) }
+        if !isDone && input.passed > options.handshakeBytesMax {
+            throw SecurityError("its handshake is over the limit of \(options.handshakeBytesMax) bytes")
+        }
+    }
+
+    private func choose(_ options: SecurityOptions, _ credentials: Credentials) throws(SecurityError) {
+        let mode = options.tls(on: purpose)
+        let isPeer = purpose == Purpose.peers
+        guard let isTLS = isDialled ? mode != .off : PeerAdmission.beginsTLS(input.view) else { return }
+        if isTLS {
+            guard mode != .off, let context = isPeer ? credentials.peers : credentials.clients else {
+                throw refusal(PeerAdmission.lacksTLS)
+            }
+            let role = isPeer ? TLSRole.peer(isDialler: isDialled) : .server(needsCertificate: mode == .mutual)
+            session = try context.session(role, output: output)
+            phase = .tls
+            return
+        }
+        if mode == .required || mode == .mutual { throw refusal("this port requires TLS") }
+        guard let isAdmission = !isPeer ? false : isDialled ? true : PeerAdmission.begins(input.view) else { return }
+        if isAdmission && options.peerSecret == .off {
+            throw refusal(PeerAdmission.lacksSecret)
+        }
+        if isPeer && !isAdmission && options.peerSecret == .required {
+            throw refusal("this port requires the cluster's secret (--peer-secret-file)")
+        }
+        phase = isAdmission ? .admission : .done
+    }
+
+    /// Tells the reason in the plain protocol of the port.
+    private func refusal(_ reason: String) -> SecurityError {
+        switch purpose {
+        case Purpose.peers: PeerAdmission.refuse(reason, to: output)
+        case Purpose.web:
+            output.append(text: "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n")
+            output.append(text: "Content-Length: \(reason.utf8.count + 1)\r\n\r\n\(reason)\n")
+        default: output.append(text: "-ERR \(reason)\r\n")
+        }
+        return SecurityError(reason)
+    }
+
+    private func admit(_ options: SecurityOptions, _ credentials: Credentials) throws(SecurityError) {
+        let frames = ByteBuffer()
+        if admission == nil {
+            let nonce = ByteBuffer()
+            while nonce.count < PeerAdmission.nonceBytes { nonce.append(integer: SystemClock.entropy()) }
+            let dialled: NodeID? = if case .dialled(let node) = origin { node } else { nil }
+            check(isDialled == (dialled != nil), "it is known who is dialled")
+            admission = PeerAdmission(
+                cluster: options.cluster, node: options.node, dialled: dialled,
+                evidence: session == nil
+                    ? .secrets(credentials.secrets) : .certificate(names: session?.otherCertificate?.names ?? []),
+                nonce: nonce.view.array, output: frames)
+        }
+        do throws(PeerAdmission.Failure) { try admission?.receive(plaintext, output: frames) } catch {
+            switch error {
+            case .refused(let reason): throw SecurityError("it refused this side: \(reason)")
+            case .objection(let reason):
+                PeerAdmission.refuse(reason, to: frames)
+                try say(frames)
+                throw SecurityError(reason)
+            }
+        }
+        if !frames.isEmpty { try say(frames) }
+        if admission?.peer != nil { phase = .done }
+    }
+
+    private func say(_ frames: ByteBuffer) throws(SecurityError) {
+        if let session { try session.seal(frames.view) } else { output.append(frames.view) }
+    }
+}

@@ -1,0 +1,164 @@
+import Base
+import Node
+import Posix
+
+/// Connections that the owner does not know yet.
+extension SecureBackend {
+    func expect(_ node: NodeID, at socket: SocketID) { handshakes[socket]?.origin = .dialled(node) }
+
+    func proven(at socket: SocketID) -> (node: NodeID, by: PeerProof)? {
+        guard let opening, opening.socket == socket, let node = opening.admission?.peer else { return nil }
+        return (node, opening.session == nil ? .secret : .certificate)
+    }
+
+    func handshakeCount(on purpose: SocketPurpose) -> Int { handshakeCounts[purpose] ?? 0 }
+
+    /// The connection is there.
+    func begin<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
+        handshake.deadline = SystemClock.instant() + time(for: handshake)
+        nextDeadline = min(nextDeadline, handshake.deadline)
+        if handshake.isDialled { return advance(handshake, sink: sink) }
+        if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax { makeRoom() }
+        handshakes[handshake.socket] = handshake
+        handshakeCounts[handshake.purpose, default: 0] += 1
+    }
+
+    private func time(for handshake: Handshake) -> Nanoseconds {
+        if handshake.isDialled { return options.dialledHandshakeTime }
+        return handshake.purpose == Purpose.clients ? options.clientHandshakeTime : options.handshakeTime
+    }
+
+    /// Ends the oldest handshake of the host that has most. Refusing the newest would let strangers keep members out by saying nothing.
+    private func makeRoom() {
+        let hosts = Dictionary(grouping: handshakes.values.filter { $0.purpose == Purpose.peers && !$0.isDialled }, by: \.host)
+        let most = hosts.values.map(\.count).max()
+        guard let oldest = hosts.values.filter({ $0.count == most }).joined().min(by: { $0.deadline < $1.deadline }) else {
+            return
+        }
+        close(oldest.socket)
+        note(oldest, "the limit of \(options.peerHandshakesMax) handshakes at a time is reached")
+    }
+
+    /// Something has come: goes on at once, or when a turn has time for it. Nodes do not wait behind clients.
+    func schedule<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
+        let isPlain = handshake.session == nil && PeerAdmission.beginsTLS(handshake.input.view) != true
+        if handshake.purpose == Purpose.peers || isPlain || (queued.isEmpty && hasTime) { return advance(handshake, sink: sink) }
+        if !handshake.isQueued { queued.append(handshake.socket) }
+        handshake.isQueued = true
+        if handshake.input.count > tlsRecordBytesMax { setPaused(handshake, true) }
+    }
+
+    private var hasTime: Bool { turnHandshakeNanoseconds < options.turnHandshakeTime.rawValue }
+
+    func advanceQueued<Sink: NetworkSink>(sink: Sink) {
+        while hasTime, let socket = queued.popFirst() {
+            guard let handshake = handshakes[socket] else { continue }
+            handshake.isQueued = false
+            advance(handshake, sink: sink)
+        }
+    }
+
+    private func setPaused(_ handshake: Handshake, _ isPaused: Bool) {
+        if handshake.isPaused == isPaused || handshake.hasInputEnded { return }
+        handshake.isPaused = isPaused
+        lower.setReading(handshake.socket, enabled: !isPaused)
+    }
+
+    private func advance<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
+        let start = SystemClock.instant()
+        defer { if handshake.purpose != Purpose.peers { turnHandshakeNanoseconds += (SystemClock.instant() - start).rawValue } }
+        do throws(SecurityError) { try handshake.advance(options, credentials) } catch {
+            switch lower.send(handshake.socket, from: handshake.output) {
+            case .broken: break
+            case .sent, .blocked: lower.closeGracefully(handshake.socket, deadline: start + .milliseconds(250))
+            }
+            return failed(handshake, error.description, sink: sink)
+        }
+        switch lower.send(handshake.socket, from: handshake.output) {
+        case .broken(let reason): ended(handshake, reason: reason, sink: sink)
+        case .blocked: setPaused(handshake, true)
+        case .sent:
+            setPaused(handshake, false)
+            if handshake.isDone { return open(handshake, sink: sink) }
+            if !handshake.hasInputEnded { return }
+            lower.close(handshake.socket)
+            ended(handshake, reason: nil, sink: sink)
+        }
+    }
+
+    /// Reports the connection, and what has come behind its handshake.
+    private func open<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
+        let socket = handshake.socket
+        forget(socket)
+        if let session = handshake.session {
+            while streams.count <= Int(socket.index) { streams.append(nil) }
+            streams[Int(socket.index)] = (socket, TLSStream(session, output: handshake.output))
+            statistics.tlsConnections += 1
+        } else if handshake.purpose == Purpose.clients {
+            statistics.connectionsWithoutTLS += 1
+        }
+        opening = handshake
+        switch handshake.origin {
+        case .accepted(let local): sink.accepted(socket, on: handshake.purpose, address: handshake.address, local: local)
+        case .dialled: sink.connected(socket)
+        }
+        opening = nil
+        if !handshake.plaintext.isEmpty { sink.received(socket, handshake.plaintext.view) }
+        if handshake.hasInputEnded || handshake.session?.hasInputEnded == true { reportInputEnd(socket, sink: sink) }
+    }
+
+    func expireHandshakes<Sink: NetworkSink>(sink: Sink) {
+        let now = SystemClock.instant()
+        if now < nextDeadline { return }
+        for handshake in handshakes.values.filter({ $0.deadline <= now }) {
+            // Pools connect long before their first command; a client with TLS speaks at once.
+            if handshake.isSilent && handshake.purpose == Purpose.clients && options.clientTLS == .optional {
+                open(handshake, sink: sink)
+                continue
+            }
+            lower.close(handshake.socket)
+            failed(handshake, "the handshake took more than \(time(for: handshake).rawValue / 1_000_000) ms", sink: sink)
+        }
+        // Not for each of many: this looks at all.
+        nextDeadline = max(handshakes.values.map(\.deadline).min() ?? .never, now + .milliseconds(50))
+    }
+
+    /// The socket is gone without an objection of either side.
+    func ended<Sink: NetworkSink>(_ handshake: Handshake, reason: String?, sink: Sink) {
+        if handshake.deadline == .never {
+            forget(handshake.socket)
+            return sink.ended(handshake.socket, reason: reason)
+        }
+        // Somebody has looked whether the port is open.
+        if handshake.isSilent && !handshake.isDialled { return forget(handshake.socket) }
+        let hint = handshake.isSilent ? "; it may run a release without TLS and secrets" : ""
+        failed(handshake, "it closed the connection during the handshake\(hint)", sink: sink)
+    }
+
+    private func failed<Sink: NetworkSink>(_ handshake: Handshake, _ reason: String, sink: Sink) {
+        forget(handshake.socket)
+        note(handshake, reason)
+        if handshake.isDialled { sink.ended(handshake.socket, reason: reason) }
+    }
+
+    private func note(_ handshake: Handshake, _ reason: String) {
+        statistics.handshakeFailures += 1
+        if !failureLog.admits("\(handshake.host) \(reason)", on: handshake.purpose, now: SystemClock.instant()) { return }
+        let who = handshake.purpose == Purpose.peers ? "peer" : handshake.purpose == Purpose.web ? "HTTP client" : "client"
+        logger.log(.warning, "no connection with the \(who) at \(handshake.address.text): \(reason)")
+    }
+}
+
+/// Which failures get a line in the log: each once a minute, and not more than 32 for a port.
+struct FailureLog {
+    private var seen: [SocketPurpose: Set<String>] = [:]
+    private var until = Instant(nanoseconds: 0)
+
+    mutating func admits(_ failure: String, on purpose: SocketPurpose, now: Instant) -> Bool {
+        if now >= until {
+            seen.removeAll()
+            until = now + .milliseconds(60_000)
+        }
+        return seen[purpose, default: []].count < 32 && seen[purpose, default: []].insert(failure).inserted
+    }
+}

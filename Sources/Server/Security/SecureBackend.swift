@@ -1,0 +1,255 @@
+import Base
+import Node
+import Posix
+
+/// What a server asks of a `SecureBackend` beyond sockets.
+protocol SecureNetwork: AnyObject {
+    /// Whether any port is guarded.
+    var isActive: Bool { get }
+    /// Says whom a socket is for, right after `dial`.
+    func expect(_ node: NodeID, at socket: SocketID)
+    /// Who the other end has proven to be; known while its connection is being reported.
+    func proven(at socket: SocketID) -> (node: NodeID, by: PeerProof)?
+    /// Connections that are accepted and not reported yet.
+    func handshakeCount(on purpose: SocketPurpose) -> Int
+    /// Reads certificates and secrets again, for connections to come.
+    func reload()
+}
+
+/// TLS and the proof of membership, as a layer over any back end. Sockets keep their ids.
+///
+/// A connection on a guarded port is reported when its `Handshake` is done, so the node never hears of one that fails. From then on it is a
+/// `TLSStream`, or passes straight through. Where no port is guarded, the lower back end reports directly to the sink.
+package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, SecureNetwork {
+    let lower: Lower
+    let options: SecurityOptions
+    let logger: Logger
+    let statistics: DriverStatistics
+    let isActive: Bool
+    var credentials: Credentials
+
+    var handshakes: [SocketID: Handshake] = [:]
+    var handshakeCounts: [SocketPurpose: Int] = [:]
+    /// No handshake's deadline is earlier.
+    var nextDeadline = Instant.never
+    /// Handshakes that have input, and found the turn's time spent.
+    var queued = RingBuffer<SocketID>()
+    var turnHandshakeNanoseconds: UInt64 = 0
+    /// The one whose connection is being reported.
+    var opening: Handshake?
+    var failureLog = FailureLog()
+
+    /// By the index of their sockets.
+    var streams: [(socket: SocketID, stream: TLSStream)?] = []
+    /// Streams that have sent their share, and go on in the next turn.
+    private var unfinished: [SocketID] = []
+    /// What was decrypted; one buffer serves all connections.
+    private let plaintext = ByteBuffer()
+
+    /// Puts the layer over `lower`.
+    package init(_ lower: Lower, options: SecurityOptions, credentials: Credentials, logger: Logger, statistics: DriverStatistics)
+    {
+        self.lower = lower
+        self.options = options
+        self.credentials = credentials
+        self.logger = logger
+        self.statistics = statistics
+        isActive = options.guardsPeers || options.clientTLS != .off || options.webTLS != .off
+        statistics.certificateExpiry = credentials.expiry
+        if !isActive { return }
+        logger.log(
+            .notice,
+            "TLS for clients: \(options.clientTLS), for HTTP: \(options.webTLS), between nodes: \(options.peerTLS); "
+                + "the nodes' secret: \(options.peerSecret)\(expiryText)")
+        for flaw in credentials.flaws { logger.log(.warning, flaw) }
+    }
+
+    private var expiryText: String { credentials.expiry.map { "; the certificate is valid until \(timestamp($0))" } ?? "" }
+
+    func reload() {
+        if !isActive { return }
+        do throws(SecurityError) {
+            let fresh = try Credentials(options)
+            if let flaw = fresh.flaws.first { throw SecurityError(flaw) }
+            credentials = fresh
+            statistics.certificateExpiry = fresh.expiry
+            logger.log(.notice, "SIGHUP: certificates and secrets are reloaded\(expiryText)")
+        } catch { logger.log(.error, "SIGHUP: certificates and secrets stay as they were: \(error)") }
+    }
+
+    func stream(of socket: SocketID) -> TLSStream? {
+        guard isActive, Int(socket.index) < streams.count, let entry = streams[Int(socket.index)], entry.socket == socket
+        else { return nil }
+        return entry.stream
+    }
+
+    func forget(_ socket: SocketID) {
+        if !isActive { return }
+        if stream(of: socket) != nil { streams[Int(socket.index)] = nil }
+        if let handshake = handshakes.removeValue(forKey: socket), !handshake.isDialled {
+            handshakeCounts[handshake.purpose, default: 0] -= 1
+        }
+    }
+
+    // MARK: What the owner asks
+
+    package func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError) {
+        try lower.listen(on: socket, purpose: purpose)
+    }
+
+    /// Begins to accept clients without TLS, whatever their other port demands.
+    package func listenForPlainClients(on socket: BoundSocket) throws(PosixError) {
+        try lower.listen(on: socket, purpose: isActive ? Purpose.plainClients : Purpose.clients)
+    }
+
+    package func watch(_ descriptor: Int32, purpose: SocketPurpose) throws(PosixError) {
+        try lower.watch(descriptor, purpose: purpose)
+    }
+
+    /// The handshake has its own time beyond `deadline`.
+    package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
+        let socket = try lower.dial(address, deadline: deadline)
+        if options.guardsPeers {
+            handshakes[socket] = Handshake(socket, purpose: Purpose.peers, address: address, origin: .dialled(nil))
+        }
+        return socket
+    }
+
+    /// An empty buffer sends nothing, not even records that wait: that is how a node holds replies back.
+    package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
+        guard let stream = stream(of: socket) else { return lower.send(socket, from: buffer) }
+        let start = buffer.passed
+        while !buffer.isEmpty {
+            if stream.isBlocked { return .blocked }
+            do throws(SecurityError) { try stream.seal(from: buffer) } catch {
+                abort(socket)
+                return .broken(reason: error.description)
+            }
+            let outcome = lower.send(socket, from: stream.output)
+            stream.consumeSent(from: buffer)
+            switch outcome {
+            case .sent:
+                if buffer.isEmpty || buffer.passed - start < options.sendBytesMax { continue }
+                unfinished.append(socket)
+                stream.isBlocked = true
+            case .blocked:
+                stream.isBlocked = true
+                return .blocked
+            case .broken:
+                forget(socket)
+                return outcome
+            }
+        }
+        return .sent
+    }
+
+    package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
+        guard let stream = stream(of: socket) else { return lower.interject(socket, from: buffer) }
+        while !buffer.isEmpty, (try? stream.seal(from: buffer)) != nil {
+            lower.interject(socket, from: stream.output)
+            stream.consumeSent(from: buffer)
+            if !stream.output.isEmpty { return }
+        }
+    }
+
+    package func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {
+        if stream(of: socket) == nil { lower.queueSend(socket, from: buffer) }
+    }
+
+    package func sendQueued() { lower.sendQueued() }
+
+    package func hasEnded(_ socket: SocketID) -> Bool {
+        stream(of: socket)?.session.hasInputEnded == true || lower.hasEnded(socket)
+    }
+
+    package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool {
+        // The record with the last byte that matters has to arrive whole; those behind it are no shorter than their content.
+        lower.hasArrived(socket, but: stream(of: socket) == nil ? rest : max(0, rest - tlsRecordBytesMax))
+    }
+
+    package func setReading(_ socket: SocketID, enabled: Bool) {
+        if stream(of: socket)?.isEndReported != true { lower.setReading(socket, enabled: enabled) }
+    }
+
+    package func close(_ socket: SocketID) {
+        if endStream(socket) { lower.close(socket) }
+    }
+
+    package func closeGracefully(_ socket: SocketID, deadline: Instant) {
+        if endStream(socket) { lower.closeGracefully(socket, deadline: deadline) }
+    }
+
+    /// Closes without a word: TLS must say none after an error.
+    private func abort(_ socket: SocketID) {
+        forget(socket)
+        lower.close(socket)
+    }
+
+    /// Sends `close_notify`, without which some clients don't reconnect. False where the socket is gone.
+    private func endStream(_ socket: SocketID) -> Bool {
+        let stream = stream(of: socket)
+        forget(socket)
+        // Records that the owner takes for unsent stay so.
+        guard let stream, stream.sealedBytes == 0 else { return true }
+        stream.session.endOutput()
+        if case .broken = lower.send(socket, from: stream.output) { return false }
+        return true
+    }
+
+    package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
+        if unfinished.isEmpty && queued.isEmpty { lower.doze(for: span, heeding: sockets, and: descriptor) }
+    }
+
+    package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
+        if !isActive { return try lower.wait(until: deadline, now: now, sink: sink) }
+        let carried = unfinished
+        unfinished = []
+        turnHandshakeNanoseconds = 0
+        let hasWork = !carried.isEmpty || !queued.isEmpty
+        let hasEvents = try lower.wait(until: hasWork ? now : min(deadline, nextDeadline), now: now, sink: SecureSink(self, sink))
+        for socket in carried { if let stream = stream(of: socket) { writable(stream, socket, sink: sink) } }
+        advanceQueued(sink: sink)
+        if nextDeadline != .never { expireHandshakes(sink: sink) }
+        return hasEvents || hasWork
+    }
+
+    // MARK: What the lower back end reports of streams
+
+    func received<Sink: NetworkSink>(_ bytes: ByteView, _ stream: TLSStream, _ socket: SocketID, sink: Sink) {
+        plaintext.consume(plaintext.count)
+        do throws(SecurityError) {
+            try stream.session.receive(bytes, into: plaintext)
+            // TLS answers some messages by itself.
+            if stream.output.count > 256 << 10 { throw SecurityError("it does not read what TLS answers") }
+        } catch {
+            abort(socket)
+            return sink.ended(socket, reason: error.description)
+        }
+        if !plaintext.isEmpty { sink.received(socket, plaintext.view) }
+        if !stream.output.isEmpty && self.stream(of: socket) != nil { sendAnswersOfTLS(stream, socket, sink: sink) }
+        if stream.session.hasInputEnded && self.stream(of: socket) != nil { reportInputEnd(socket, sink: sink) }
+    }
+
+    /// Does what a back end does at the end of a connection's input, once.
+    func reportInputEnd<Sink: NetworkSink>(_ socket: SocketID, sink: Sink) {
+        guard let stream = stream(of: socket), !stream.isEndReported else { return }
+        stream.isEndReported = true
+        lower.setReading(socket, enabled: false)
+        if sink.inputEnded(socket) { return }
+        close(socket)
+        sink.ended(socket, reason: nil)
+    }
+
+    func writable<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
+        if !stream.isBlocked { return sendAnswersOfTLS(stream, socket, sink: sink) }
+        stream.isBlocked = false
+        sink.writable(socket)
+    }
+
+    /// Behind records of the owner they wait: those leave only when it asks.
+    private func sendAnswersOfTLS<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
+        guard stream.sealedBytes == 0, case .broken(let reason) = lower.send(socket, from: stream.output) else { return }
+        forget(socket)
+        sink.ended(socket, reason: reason)
+    }
+}

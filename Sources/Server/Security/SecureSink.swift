@@ -1,0 +1,75 @@
+import Base
+import Posix
+
+/// Sorts the reports of the lower back end during one wait: for a stream, for a handshake, or for the owner as they are.
+final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
+    private let layer: SecureBackend<Lower>
+    private let sink: Sink
+
+    init(_ layer: SecureBackend<Lower>, _ sink: Sink) {
+        self.layer = layer
+        self.sink = sink
+    }
+
+    /// To the owner clients are clients, whichever their port.
+    private func reported(_ purpose: SocketPurpose) -> SocketPurpose {
+        purpose == Purpose.plainClients ? Purpose.clients : purpose
+    }
+
+    func woke() { sink.woke() }
+
+    func notified(_ purpose: SocketPurpose) { sink.notified(purpose) }
+
+    func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
+        guard let words = sink.refusal(on: reported(purpose), outOfDescriptors: outOfDescriptors) else { return nil }
+        // Plain words would tell a client with TLS that it is at the wrong port.
+        let mode = layer.options.tls(on: purpose)
+        return mode == .off || mode == .optional ? words : ""
+    }
+
+    func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
+        sink.refused(on: reported(purpose), outOfDescriptors: outOfDescriptors)
+    }
+
+    func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress) {
+        let isGuarded = purpose == Purpose.peers ? layer.options.guardsPeers : layer.options.tls(on: purpose) != .off
+        if !isGuarded { return sink.accepted(socket, on: reported(purpose), address: address, local: local) }
+        layer.begin(Handshake(socket, purpose: purpose, address: address, origin: .accepted(local: local)), sink: sink)
+    }
+
+    func connected(_ socket: SocketID) {
+        guard let handshake = layer.handshakes[socket] else { return sink.connected(socket) }
+        layer.begin(handshake, sink: sink)
+    }
+
+    func received(_ socket: SocketID, _ bytes: ByteView) {
+        if let stream = layer.stream(of: socket) { return layer.received(bytes, stream, socket, sink: sink) }
+        guard let handshake = layer.handshakes[socket] else { return sink.received(socket, bytes) }
+        handshake.input.append(bytes)
+        layer.schedule(handshake, sink: sink)
+    }
+
+    func inputEnded(_ socket: SocketID) -> Bool {
+        if let stream = layer.stream(of: socket) {
+            if stream.isEndReported { return true }
+            stream.isEndReported = true
+            return sink.inputEnded(socket)
+        }
+        guard let handshake = layer.handshakes[socket] else { return sink.inputEnded(socket) }
+        // What waits for its turn may be the end of the handshake, with commands behind it.
+        handshake.hasInputEnded = true
+        return handshake.isQueued
+    }
+
+    func writable(_ socket: SocketID) {
+        if let stream = layer.stream(of: socket) { return layer.writable(stream, socket, sink: sink) }
+        guard let handshake = layer.handshakes[socket] else { return sink.writable(socket) }
+        layer.schedule(handshake, sink: sink)
+    }
+
+    func ended(_ socket: SocketID, reason: String?) {
+        if let handshake = layer.handshakes[socket] { return layer.ended(handshake, reason: reason, sink: sink) }
+        layer.forget(socket)
+        sink.ended(socket, reason: reason)
+    }
+}

@@ -1,0 +1,156 @@
+import Base
+import Node
+import Posix
+import Storage
+
+/// Carrying out what the node wants (the order stands at `NodeEffects`).
+extension Server {
+    func carryOut() throws(DiskFailure) {
+        // First, so that nothing that fails below takes the node's words with it.
+        for line in effects.log { logger.log(line) }
+        for link in effects.peerOutput { sendOutput(of: link) }
+        if effects.clientOutput.count > 1 { sendTogether() }
+        for connection in effects.clientOutput { sendOutput(of: connection) }
+        for connection in effects.awaitArrival {
+            // This process may have stood still since the sockets were read: who has closed the connection meanwhile gets nothing.
+            if let socket = clients[connection.rawValue], backend.hasEnded(socket) { arriving.insert(connection) }
+        }
+        for (connection, place) in effects.awaitOutput {
+            guard clients[connection.rawValue] != nil, let buffer = handler.output(of: connection) else { continue }
+            awaited[connection] = place
+            tellIfLeft(connection, buffer)
+        }
+        disk.submit(effects.disk)
+        try disk.advance()
+        for (connection, afterOutput) in effects.closeClients { closeClient(connection, afterOutput: afterOutput) }
+        for link in effects.closePeers { closePeer(link) }
+        for (node, address) in effects.addresses { learn(address, of: node) }
+        for job in effects.usersFiles { carried.append(.usersFile(job.connection, UsersFile.carryOut(job))) }
+        for node in effects.dial { dial(node) }
+        for (request, response) in effects.answers { answer(request, response) }
+        for (connection, enabled) in effects.reading { setReading(connection, enabled) }
+        if let limit = effects.clientsMax { clientsMax = min(limit, options.clientsMax) }
+        if let code = effects.exit { end = .finished(code: code) }
+        effects.removeAll()
+    }
+
+    // MARK: Output
+
+    /// Not for those of which `sendOutput` has to see how far they got.
+    private func sendTogether() {
+        for connection in effects.clientOutput where awaited[connection] == nil && closing[connection] == nil {
+            if let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) {
+                backend.queueSend(socket, from: buffer)
+            }
+        }
+        backend.sendQueued()
+    }
+
+    func sendOutput(of connection: ConnectionID) {
+        guard let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) else { return }
+        let before = buffer.count
+        switch backend.send(socket, from: buffer) {
+        case .sent:
+            if !awaited.isEmpty { tellIfLeft(connection, buffer) }
+            if closing[connection] != nil { closeGracefully(connection) }
+        case .blocked:
+            // Whoever reads on gets all that was answered, however long it takes.
+            if buffer.count == before { return }
+            if closing[connection] != nil { closing[connection] = now.instant + options.lingerTime }
+            if !awaited.isEmpty { tellIfLeft(connection, buffer) }
+        case .broken(let reason):
+            logger.log(.debug, "client \(connection.rawValue) closed: \(reason)")
+            lost(connection, socket)
+        }
+    }
+
+    /// Has the node told that a client's output has left, if it has as far as the node waits for that.
+    private func tellIfLeft(_ connection: ConnectionID, _ buffer: ByteBuffer) {
+        guard let place = awaited[connection], buffer.isEmpty || buffer.passed >= place, let socket = clients[connection.rawValue]
+        else {
+            return
+        }
+        if !arriving.isEmpty && arriving.contains(connection) && !backend.hasArrived(socket, but: max(0, buffer.passed - place)) {
+            if !unproven.contains(connection) { unproven.append(connection) }
+            return
+        }
+        awaited[connection] = nil
+        arriving.remove(connection)
+        carried.append(.clientOutputLeft(connection))
+    }
+
+    /// Tells the node whose output has arrived meanwhile, and goes on with closes that waited for it.
+    func lookForArrivals() {
+        let waiting = unproven
+        unproven.removeAll()
+        for connection in waiting where clients[connection.rawValue] != nil {
+            if let buffer = handler.output(of: connection) { tellIfLeft(connection, buffer) }
+            if closing[connection] != nil && awaited[connection] == nil { closeGracefully(connection) }
+        }
+    }
+
+    func sendOutput(of link: PeerLinkID) {
+        guard let socket = peers[link], let buffer = handler.output(of: link) else { return }
+        var outcome = SendOutcome.sent
+        if let ahead = outputAhead[link] { outcome = backend.send(socket, from: ahead) }
+        if case .sent = outcome { outcome = backend.send(socket, from: buffer) }
+        if case .broken(let reason) = outcome {
+            logger.log(.debug, "peer link \(link.rawValue) closed: \(reason)")
+            setOwner(of: socket, .none)
+            peers[link] = nil
+            carried.append(.peerClosed(link))
+        }
+    }
+
+    private func setReading(_ connection: ConnectionID, _ isEnabled: Bool) {
+        guard let socket = clients[connection.rawValue], closing[connection] == nil else { return }
+        backend.setReading(socket, enabled: isEnabled)
+    }
+
+    // MARK: Closing
+
+    /// A connection is gone without the back end's `ended`; the node learns it in the next turn.
+    private func lost(_ connection: ConnectionID, _ socket: SocketID) {
+        setOwner(of: socket, .none)
+        if arriving.contains(connection) { carried.append(.clientOutputLost(connection)) }
+        forget(connection)
+        carried.append(.clientClosed(connection))
+    }
+
+    private func closeClient(_ connection: ConnectionID, afterOutput: Bool) {
+        guard let socket = clients[connection.rawValue] else { return }
+        if !afterOutput {
+            backend.close(socket)
+            lost(connection, socket)
+            return
+        }
+        setOwner(of: socket, .client(connection, isClosing: true))
+        closing[connection] = now.instant + options.lingerTime
+        backend.setReading(socket, enabled: false)
+        // Sends what is left; closes when that is all.
+        sendOutput(of: connection)
+        if clients[connection.rawValue] != nil, handler.output(of: connection) == nil { closeGracefully(connection) }
+    }
+
+    /// All output has left: ends our side and lets the other end read it in peace.
+    private func closeGracefully(_ connection: ConnectionID) {
+        guard let socket = clients[connection.rawValue], !unproven.contains(connection) else { return }
+        backend.closeGracefully(socket, deadline: now.instant + options.drainTime)
+        lost(connection, socket)
+    }
+
+    /// A client that did not take its last output in time.
+    func dropClient(_ connection: ConnectionID) {
+        guard let socket = clients[connection.rawValue] else { return }
+        backend.close(socket)
+        lost(connection, socket)
+    }
+
+    private func closePeer(_ link: PeerLinkID) {
+        guard let socket = peers[link] else { return }
+        backend.close(socket)
+        setOwner(of: socket, .none)
+        peers[link] = nil
+        carried.append(.peerClosed(link))
+    }
+}

@@ -1,0 +1,65 @@
+import CLinux
+import Glibc
+import Node
+import Posix
+
+/// Files with users or a password. They are small, and read and written in one go.
+package enum UsersFile {
+    /// Why one can't be used, for the operator.
+    package struct Failure: Error, CustomStringConvertible {
+        package let description: String
+
+        package init(_ operation: String, _ path: String, _ reason: String = errorText(coracle_errno())) {
+            description = "can't \(operation) \(path): \(reason)"
+        }
+    }
+
+    static func carryOut(_ job: UsersFileJob) -> UsersFileJob.Outcome {
+        do {
+            guard let text = job.text else { return .read(try read(job.path)) }
+            try replace(job.path, with: text)
+            return .written
+        } catch {
+            return .failed(error.description)
+        }
+    }
+
+    /// All bytes of a regular file.
+    package static func read(_ path: String) throws(Failure) -> [UInt8] {
+        // To open a pipe would wait for its writer.
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        if descriptor < 0 { throw Failure("read", path) }
+        defer { close(descriptor) }
+        var status = stat()
+        if fstat(descriptor, &status) != 0 || status.st_mode & S_IFMT != S_IFREG {
+            throw Failure("read", path, "it is no regular file")
+        }
+        var bytes: [UInt8] = []
+        var piece = [UInt8](repeating: 0, count: 1 << 16)
+        while bytes.count <= AccessOptions.fileBytesMax {
+            let count = piece.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress, $0.count) }
+            if count < 0 { throw Failure("read", path) }
+            if count == 0 { return bytes }
+            bytes += piece[..<count]
+        }
+        throw Failure("read", path, "it has more than \(AccessOptions.fileBytesMax) bytes")
+    }
+
+    /// Afterwards the file is the old one or the new one, which its owner alone can read.
+    private static func replace(_ path: String, with bytes: [UInt8]) throws(Failure) {
+        var temporary = Array((path + ".XXXXXX").utf8CString)
+        let descriptor = mkstemp(&temporary)
+        if descriptor < 0 { throw Failure("write", path) }
+        defer { close(descriptor) }
+        var rest = bytes[...]
+        while !rest.isEmpty, case let count = rest.withUnsafeBytes({ write(descriptor, $0.baseAddress, $0.count) }), count > 0 {
+            rest = rest.dropFirst(count)
+        }
+        if !rest.isEmpty || fsync(descriptor) != 0 || rename(temporary, path) != 0 {
+            let failure = Failure("write", path)
+            unlink(temporary)
+            throw failure
+        }
+        do { try Directories.syncName(of: path) } catch { throw Failure("write", path, "its directory can't be synced") }
+    }
+}

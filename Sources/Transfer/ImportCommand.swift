@@ -1,0 +1,309 @@
+import Base
+import Client
+import Database
+import Glibc
+import RESP
+
+/// `kvctl import FILE.rdb`: brings the keys of a Redis file into a cluster.
+///
+/// Two walks: the first looks at the whole file, so that a damaged one changes nothing; the second sends the keys with RESTORE.
+package enum ImportCommand {
+    /// Bytes of a value from which on it is made piece by piece: a larger RESTORE would hold up everybody else.
+    static let restoreBytesMax = 16 << 20
+
+    /// Databases of a cluster.
+    static let databases = 16
+
+    /// Imports a file, and prints what came of it; returns the exit code.
+    package static func run(_ request: TransferRequest, skipsUnsupported: Bool) throws(Failure) -> Int32 {
+        let file = try MappedFile(request.path)
+        let started = monotonicNow()
+        var report = try survey(file, request.database)
+        var run = ImportRun(
+            file: file, connection: try request.connect(), replaces: request.replaces, chosen: request.database, report: report,
+            bar: ProgressBar("importing", isWanted: !request.isJSON))
+        defer { run.bar.clear() }
+        try run.send()
+        run.bar.clear()
+        report = run.report
+        report.seconds = Double((monotonicNow() - started).rawValue) / 1e9
+        Console.output(request.isJSON ? report.json : report.text)
+        return report.exitCode(skipsUnsupported: skipsUnsupported)
+    }
+
+    /// The first walk: counts what there is and what can't be taken.
+    static func survey(_ file: MappedFile, _ chosen: Int?) throws(Failure) -> ImportReport {
+        var report = ImportReport(path: file.path)
+        do throws(RDBFileError) {
+            try survey(file.view, chosen, &report)
+        } catch {
+            throw Failure("can't import '\(file.path)': \(error.text)")
+        }
+        return report
+    }
+
+    private static func survey(_ view: ByteView, _ chosen: Int?, _ report: inout ImportReport) throws(RDBFileError) {
+        var reader = try RDBFileReader(view)
+        report.version = reader.version
+        while true {
+            switch try reader.next() {
+            case .end:
+                if !isTransferMark(view.dropFirst(reader.offset)) {
+                    report.skip("commands behind the keys, as an append-only file has them")
+                }
+                return
+            case .auxiliary(let name, let value):
+                // KeyDB has the deadlines of fields behind a hash, as facts.
+                if name.equals(ByteView("keydb-subexpire-key")) {
+                    report.skip("deadlines of fields as KeyDB has them")
+                } else if !name.equals(ByteView("keydb-subexpire-when")) && !name.equals(ByteView("mvcc-tstamp")) {
+                    report.facts.append((name.text, value.text))
+                }
+            case .function(nil): report.skip("libraries of functions as release candidates of Redis 7.0 have them")
+            // They belong to no database.
+            case .function: if chosen == nil { report.libraries.count += 1 }
+            case .moduleData(let name): report.skip("data of module \(name)")
+            case .slotImport: report.skip("the rest of slots that were being moved")
+            case .key(let key):
+                if let chosen, chosen != key.database { continue }
+                report.keys += 1
+                if !report.databases.contains(key.database) { report.databases.append(key.database) }
+                if let name = unsupported(key) { report.skip(name) }
+                if key.attributes.hadMemberDeadlines { report.skip("deadlines of members of sets") }
+                if key.attributes.hasModuleData { report.skip("data that modules keep beside a key") }
+            }
+        }
+    }
+
+    /// Whether what stands behind a file's end is nothing, or the mark by which a server ends a transfer: 40 hexadecimal digits, which
+    /// `redis-cli --rdb` before version 7 left there.
+    private static func isTransferMark(_ rest: ByteView) -> Bool {
+        rest.isEmpty || rest.count == 40 && rest.array.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    }
+
+    /// What a key is that can't be taken; nil where it can.
+    static func unsupported(_ key: RDBFileReader.Key) -> String? {
+        if key.database >= databases { return "keys of database \(key.database) (a cluster has 0 to \(databases - 1))" }
+        if key.type.valueType != nil { return nil }
+        switch key.type {
+        case .array: return "arrays"
+        case .bitmap: return "compressed bitmaps"
+        case .rate: return "rates"
+        case .valkeyPathHash: return "hashes of paths"
+        case .keyDBSchedule: return "scheduled scripts"
+        default: return "values of module \(RDBFileReader.moduleName(of: key.value) ?? "?")"
+        }
+    }
+}
+
+/// The second walk of an import.
+struct ImportRun {
+    /// Which command a reply belongs to.
+    private enum Step {
+        /// The only command of a key, or its last one; with the value where it was sent as it is, to say what is wrong with it.
+        case key([UInt8], RDBType, ByteView?)
+        /// One of several.
+        case part([UInt8])
+        /// A library of functions.
+        case library
+    }
+
+    /// What the replies said; shared with the pipeline, which hands them over.
+    private final class Outcome {
+        var report: ImportReport
+        /// The key whose parts are being refused, so that it counts once.
+        var failedParts: [UInt8]?
+
+        init(_ report: ImportReport) { self.report = report }
+
+        func handle(_ step: Step, _ reply: Reply) {
+            let error = reply.isError ? reply.text ?? "error" : nil
+            switch step {
+            case .library: report.libraries.note(error)
+            case .part(let key):
+                if let error, failedParts != key {
+                    failedParts = key
+                    key.withView { report.note(refusal: error, key: $0) }
+                }
+            case .key(let key, let type, let value):
+                if failedParts == key {
+                    failedParts = nil
+                } else if let error {
+                    // The server says no more than that it is not sound.
+                    let problem = error.hasPrefix("ERR Bad data format") ? value.flatMap { Outcome.problem(type, $0) } : nil
+                    key.withView { report.note(refusal: error, problem, key: $0) }
+                } else {
+                    report.imported += 1
+                }
+            }
+        }
+
+        /// What is wrong with a value.
+        private static func problem(_ type: RDBType, _ value: ByteView) -> RDBError? {
+            let reader = RDBReader(value)
+            return withExtendedLifetime(reader) {
+                do throws(RDBError) {
+                    _ = try RDBDecoder(reader, seed: 1).value(type)
+                    return nil
+                } catch {
+                    return error
+                }
+            }
+        }
+    }
+
+    let file: MappedFile
+    let connection: Connection
+    let replaces: Bool
+    let chosen: Int?
+    var bar: ProgressBar
+    private let outcome: Outcome
+    private let pipeline: Pipeline<Step>
+    private var database = 0
+    private let nowMilliseconds: Int64
+
+    var report: ImportReport { outcome.report }
+
+    init(file: MappedFile, connection: Connection, replaces: Bool, chosen: Int?, report: ImportReport, bar: ProgressBar) {
+        self.file = file
+        self.connection = connection
+        self.replaces = replaces
+        self.chosen = chosen
+        self.bar = bar
+        let outcome = Outcome(report)
+        self.outcome = outcome
+        pipeline = Pipeline(connection) { outcome.handle($0, $1) }
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        nowMilliseconds = Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
+    }
+
+    /// Sends the functions and all keys.
+    mutating func send() throws(Failure) {
+        var reader: RDBFileReader
+        do throws(RDBFileError) {
+            reader = try RDBFileReader(file.view, comparesChecksum: false)
+            reader.now = nowMilliseconds
+        } catch {
+            throw Failure("can't import '\(file.path)': \(error.text)")
+        }
+        while let record = try next(&reader) {
+            do throws(Failure) {
+                switch record {
+                case .function(let source?): try send(library: source)
+                case .key(let key): try send(key)
+                default: break
+                }
+            } catch {
+                bar.clear()
+                throw Failure(
+                    "\(error.message); \(report.imported) of \(report.keys) keys were imported. Import again with --replace")
+            }
+            bar.show(reader.offset, of: file.view.count, keys: report.imported)
+        }
+        try pipeline.drain()
+    }
+
+    private func next(_ reader: inout RDBFileReader) throws(Failure) -> RDBFileReader.Record? {
+        do throws(RDBFileError) {
+            while true {
+                let record = try reader.next()
+                switch record {
+                case .end: return nil
+                case .function: if chosen == nil { return record }
+                case .key(let key): if chosen.map({ $0 == key.database }) ?? true { return record }
+                default: break
+                }
+            }
+        } catch {
+            throw Failure("'\(file.path)' has changed while it was imported: \(error.text)")
+        }
+    }
+
+    private func send(library source: ByteView) throws(Failure) {
+        pipeline.writer.command(
+            ["FUNCTION", "LOAD"].map { Array($0.utf8) } + (replaces ? [Array("REPLACE".utf8)] : []) + [source.array])
+        try pipeline.written(.library)
+    }
+
+    private mutating func send(_ key: RDBFileReader.Key) throws(Failure) {
+        if ImportCommand.unsupported(key) != nil { return }
+        let attributes = key.attributes
+        if let deadline = attributes.deadline, deadline <= nowMilliseconds {
+            outcome.report.expired += 1
+            return
+        }
+        if key.database != database {
+            try pipeline.drain()
+            let reply = try connection.ask(["SELECT", "\(key.database)"])
+            if reply.isError { throw Failure("SELECT \(key.database): \(reply.text ?? "error")") }
+            database = key.database
+        }
+        if key.unfoldedBytes > ImportCommand.restoreBytesMax && RDBRebuild.canRebuild(key.type) { return try rebuild(key) }
+        let payload = ByteBuffer(capacity: key.value.count + 16)
+        payload.append(byte: key.type.byte)
+        payload.append(key.value)
+        DumpPayload.appendFooter(to: payload, version: key.type.version)
+        let writer = pipeline.writer
+        let hasUse = attributes.idleSeconds != nil || attributes.frequency != nil
+        writer.begin(5 + (replaces ? 1 : 0) + (hasUse ? 2 : 0))
+        writer.argument("RESTORE")
+        writer.argument(key.name)
+        writer.argument(text: "\(attributes.deadline ?? 0)")
+        writer.argument(payload.view)
+        writer.argument("ABSTTL")
+        if replaces { writer.argument("REPLACE") }
+        if let idle = attributes.idleSeconds {
+            writer.argument("IDLETIME")
+            writer.argument(text: "\(min(idle, 1 << 40))")
+        } else if let frequency = attributes.frequency {
+            writer.argument("FREQ")
+            writer.argument(text: "\(frequency)")
+        }
+        try pipeline.written(.key(key.name.array, key.type, key.isValueInFile ? key.value : nil))
+    }
+
+    /// Makes a large value piece by piece. Not in one step for those who look on, which an import is not anyway.
+    private mutating func rebuild(_ key: RDBFileReader.Key) throws(Failure) {
+        let name = key.name.array
+        let writer = pipeline.writer
+        if replaces {
+            writer.command([Array("DEL".utf8), name])
+            try pipeline.written(.part(name))
+        } else if try isThere(name) {
+            outcome.report.kept += 1
+            return
+        }
+        let reader = RDBReader(key.value, expandedBytesMax: .max)
+        let value: RDBValue
+        do throws(RDBError) {
+            value = try RDBDecoder(reader, seed: 1).value(key.type)
+        } catch {
+            outcome.report.note(refusal: "its value can't be read", error, key: key.name)
+            return
+        }
+        // The reader owns the bytes of a string that had to be unfolded.
+        var failure: Failure?
+        withExtendedLifetime(reader) {
+            RDBRebuild.write(value, key: key.name, to: writer) {
+                if failure != nil { return }
+                do throws(Failure) { try pipeline.written(.part(name)) } catch { failure = error }
+            }
+        }
+        if let failure { throw failure }
+        if let deadline = key.attributes.deadline {
+            writer.command([Array("PEXPIREAT".utf8), name, Array("\(deadline)".utf8)])
+        } else {
+            writer.command([Array("PERSIST".utf8), name])
+        }
+        try pipeline.written(.key(name, key.type, nil))
+    }
+
+    private func isThere(_ name: [UInt8]) throws(Failure) -> Bool {
+        try pipeline.drain()
+        pipeline.writer.command([Array("EXISTS".utf8), name])
+        let reply = try pipeline.ask()
+        if reply.isError { throw Failure("EXISTS: \(reply.text ?? "error")") }
+        return reply != .integer(0)
+    }
+}

@@ -1,0 +1,6 @@
+import Commands
+import Node
+
+extension Release {
+    static let current = Release(commands: .standard)
+}
