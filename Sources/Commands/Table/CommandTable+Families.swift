@@ -3,7 +3,11 @@ import Scripting
 
 extension CommandTable {
     /// The table of this build.
-    package static let standard = CommandTable(families: families, makeScriptRunner: ScriptingCommands.makeRunner)
+    package static let standard = CommandTable(
+        families: families, makeScriptRunner: ScriptingCommands.makeRunner, makeFirstUsers: { _ in standardUsers })
+
+    /// Made once: every state that is loaded or read back begins with them.
+    private static let standardUsers: Users = Users(table: standard)
 
     /// Every family that is built, one line each.
     static let families: [[CommandDefinition]] = [

@@ -1,6 +1,5 @@
 import Base
 import RESP
-import Synchronization
 
 /// What a request's words mean.
 package enum CommandResolution {
@@ -30,40 +29,48 @@ package final class CommandTable: Sendable {
     private let subcommandMaps: [NameMap?]
     /// Makes what runs the scripts of a state machine with these commands.
     let makeScriptRunner: @Sendable (Execution) -> any ScriptRunner
-    /// Made once, as every state that is loaded or read back needs them: the tables of versions, and the users of a new state.
-    private let versions = Mutex<[UInt8: CommandTable]>([:])
-    private let users = Mutex<Users?>(nil)
+    private let makeFirstUsers: @Sendable (CommandTable) -> Users
+    /// The maps of each version that lacks some commands, by its number. Made once: every state that is loaded or read back needs some.
+    private let earlier: [Maps]
+
+    private typealias Maps = (commands: NameMap, subcommands: [NameMap?])
 
     /// Makes a table of some families of definitions. Names must differ. That of the server is `standard`, in the module `Commands`.
     package init(
         families: [[CommandDefinition]],
-        makeScriptRunner: @escaping @Sendable (Execution) -> any ScriptRunner = { _ in fatalError("this table has no scripts") }
+        makeScriptRunner: @escaping @Sendable (Execution) -> any ScriptRunner = { _ in fatalError("this table has no scripts") },
+        makeFirstUsers: @escaping @Sendable (CommandTable) -> Users = { Users(table: $0) }
     ) {
-        self.makeScriptRunner = makeScriptRunner
         var index = 0
         var commands: [Command] = []
         for family in families {
             for definition in family { commands.append(Command(definition, container: nil, index: &index)) }
         }
-        var maps = [NameMap?](repeating: nil, count: index)
-        for command in commands where command.isContainer { maps[command.index] = NameMap(command.subcommands) }
+        func maps(at number: UInt8) -> Maps {
+            let version = max(ClusterVersion(rawValue: number), .first)
+            var maps = [NameMap?](repeating: nil, count: index)
+            for command in commands where command.isContainer { maps[command.index] = NameMap(command.subcommands, at: version) }
+            return (NameMap(commands, at: version), maps)
+        }
+        let newest = (commands + commands.flatMap(\.subcommands)).map(\.definition.version.rawValue).max() ?? 0
         self.commands = commands
+        self.makeScriptRunner = makeScriptRunner
+        self.makeFirstUsers = makeFirstUsers
         indexCount = index
-        map = NameMap(commands)
-        subcommandMaps = maps
+        (map, subcommandMaps) = maps(at: newest)
+        earlier = (0..<newest).map(maps)
         whole = nil
     }
 
     /// The commands of `table` that a version has; those that came later are not found.
-    private init(_ table: CommandTable, at version: ClusterVersion) {
+    private init(_ table: CommandTable, _ maps: Maps) {
         commands = table.commands
         indexCount = table.indexCount
-        map = NameMap(commands, at: version)
-        subcommandMaps = zip(table.subcommandMaps, 0...).map { map, index in
-            map.flatMap { _ in table.commands.first { $0.index == index }.map { NameMap($0.subcommands, at: version) } }
-        }
+        (map, subcommandMaps) = maps
         whole = table
+        earlier = []
         makeScriptRunner = table.makeScriptRunner
+        makeFirstUsers = table.makeFirstUsers
     }
 
     /// The commands of all versions.
@@ -71,28 +78,12 @@ package final class CommandTable: Sendable {
 
     /// What a cluster of this version has of these commands.
     func at(_ version: ClusterVersion) -> CommandTable {
-        all.versions.withLock { versions in
-            let table = versions[version.rawValue] ?? all.narrowed(to: max(version, .first))
-            versions[version.rawValue] = table
-            return table
-        }
+        let place = Int(version.rawValue)
+        return place < all.earlier.count ? CommandTable(all, all.earlier[place]) : all
     }
 
     /// The users of a state in which none was set.
-    var firstUsers: Users {
-        users.withLock { users in
-            let first = users ?? Users(table: self)
-            users = first
-            return first
-        }
-    }
-
-    private func narrowed(to version: ClusterVersion) -> CommandTable {
-        let hasLater = commands.contains { command in
-            command.definition.version > version || command.subcommands.contains { $0.definition.version > version }
-        }
-        return hasLater ? CommandTable(self, at: version) : self
-    }
+    var firstUsers: Users { makeFirstUsers(self) }
 
     /// The command of a name, containers included.
     package func find(_ name: ByteView) -> Command? { map.find(name).map { commands[$0] } }
