@@ -194,7 +194,9 @@ extension Node {
 
     /// The other side says why it refused this node's hello.
     private func refused(_ reason: String, on link: PeerLink) {
-        if let peer = link.peer, let index = peerPosition(peer) {
+        if let peer = link.peer {
+            // Who is inquired of may be as far behind: that is nobody's mistake.
+            guard let index = peerPosition(peer) else { return }
             if peers[index].lastFailure == reason { return }
             peers[index].lastFailure = reason
         }
@@ -205,6 +207,9 @@ extension Node {
         if hello.clusterID == options.clusterID, hello.receiver == id, wasRemoved(hello.sender) {
             return tellRemoval(of: hello.sender, on: link)
         }
+        // The answer to an inquiry from a node that has nothing to teach. Earlier releases take any frame, also a refusal, for the word
+        // that their hello was heeded (`noteRun`).
+        if link.isDialled, link.peer.flatMap(peerPosition) == nil { return closeLink(link) }
         if let objection = objection(to: hello, on: link) {
             return refuse(link, objection)
         }
@@ -330,7 +335,12 @@ extension Node {
             }
             return closeLink(link)
         }
-        if !link.hasSpoken {
+        // Who answers a hello so has not looked at what is remembered of it.
+        if frame.type == .refusal {
+            refused(frame.payload.text, on: link)
+            return closeLink(link)
+        }
+        if !link.hasSpoken && frame.type != .removal {
             link.hasSpoken = true
             noteRun(of: peer)
         }

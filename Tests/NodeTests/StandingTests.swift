@@ -207,6 +207,26 @@ import Testing
         #expect(third.exit == nil)
     }
 
+    /// Else that run would never be asked again whether it has what it promised.
+    @Test(arguments: [PeerFrameType.refusal, .presence]) func aRunThatRefusesTheHelloIsNotRemembered(type: PeerFrameType) throws {
+        let cluster = try MiniCluster(3)
+        try #require(cluster.elect() >= 0)
+        let (machine, third) = (cluster.machines[0], cluster.machines[2])
+        let run = try #require(third.node?.incarnation)
+        let next = Incarnation(run.rawValue + 5)
+        cluster.crash(2)
+        cluster.run(milliseconds: 1_000)
+        let frames = ByteBuffer()
+        PeerHello(clusterID: cluster.clusterID, sender: third.id, receiver: machine.id, incarnation: next, release: .current)
+            .encodeFrame(into: frames)
+        PeerFrame.end(PeerFrame.begin(type, group: .first, colour: .none, in: frames), in: frames)
+        let link = PeerLinkID(900)
+        machine.node?.handle(.peerAccepted(link, address: "10.0.0.3:1"), now: cluster.now, into: &machine.effects)
+        machine.node?.handle(.peerBytes(link, frames.view), now: cluster.now, into: &machine.effects)
+        #expect(machine.node?.peers.last?.incarnation == next)
+        #expect(machine.node?.peers.last?.memory.run == (type == .refusal ? run : next))
+    }
+
     @Test func nodesWhoseFilesWereAllDamagedBeginNoEmptyCluster() throws {
         let cluster = try MiniCluster(3) { $0.damagedFiles = "damaged" }
         #expect(cluster.elect() == -1)

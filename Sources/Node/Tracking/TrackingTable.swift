@@ -154,7 +154,7 @@ struct TrackedPrefixes {
         for index in all.indices where !all[index].changes.isEmpty {
             var prefix = all[index]
             all[index].changes.removeAll()
-            let order = prefix.changes.indices.ordered {
+            let order = prefix.changes.indices.sorted {
                 let order = compare(prefix.changes[$0].key, prefix.changes[$1].key)
                 return order == 0 ? $0 > $1 : order < 0
             }
