@@ -70,14 +70,14 @@ let package = Package(
         library("Database", ["Base", "RESP"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
         library("Commands", ["Base", "RESP", "Database", "Scripting"]),
-        // It imports no Consensus, but so it takes no core before Database, which all others wait for.
+        // Consensus only orders the build: Database, which all others wait for, gets a core first.
         library("DistributedSnapshot", ["Base", "Consensus"]),
         library("HTTP", ["Base"]),
         library("Storage", ["Base", "Consensus"]),
         library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
 
         // Command lines, in the shape of swift-argument-parser.
-        library("ArgumentParsing", [], unoptimized),
+        library("ArgumentParsing"),
 
         // The only I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
@@ -88,7 +88,7 @@ let package = Package(
         program("kvd", ["ArgumentParsing", "Base", "Storage", "Commands", "Node", "Posix", "Server"]),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        // It imports no Commands, but so it takes no core before Node.
+        // Commands only orders the build: Node gets a core first.
         library("Transfer", ["Base", "RESP", "Database", "Commands", "Client"]),
         library(
             "Administration",

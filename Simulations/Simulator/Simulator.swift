@@ -8,7 +8,7 @@
 // only what a client or an onlooker could know; each has a planted bug (`PlantedFault`) that it must find.
 //
 // Where to start reading:
-// - `Simulation` (Run/): one run, its queue and its event loop; `Simulation+Machines` drives a node, as `Posix` does; `Simulation+Phases`
+// - `Simulation` (Run/): one run, its queue and its event loop; `Simulation+Machines` drives a node, as `Server` does; `Simulation+Phases`
 //   says how a run goes; `Simulation+Faults` and `Simulation+Plots` what goes wrong in it. `RunOptions` draws what a run is like.
 // - Machines/ and Network/: disks, clocks, streams.
 // - Clients/: what is sent, and the history of what was seen. Checkers/: who judges it.

@@ -9,7 +9,7 @@ import Storage
 // Node: one server without its I/O.
 //
 // Owns everything between the bytes: clients and their replies, links to the other nodes, the group (Raft, state machine,
-// proposals, reads) and the write-ahead log. A driver (`Posix`, or the simulator) tells it what happened
+// proposals, reads) and the write-ahead log. A driver (`Server`, or the simulator) tells it what happened
 // (`handle(_:now:into:)`) and carries out what it asks for (`NodeEffects`).
 //
 // It never holds a file descriptor, reads a clock, draws randomness that it was not given, calls back or blocks. The same

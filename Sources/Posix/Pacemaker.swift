@@ -41,6 +41,7 @@ package final class Pacemaker {
 
     deinit { thread.stop() }
 
+    /// Has the thread call `beat` during a turn that began at `since`.
     package func begin(since: Instant, beat: @escaping () -> Void) {
         let order = Order(since: since, beat: beat)
         let wasAwake = shared.state.withLock { state in

@@ -1,6 +1,6 @@
 import Database
 
-// The data of the commands about scripts and functions.
+/// The data of the commands about scripts and functions.
 package enum ScriptingCommands {
     private static let runs: CommandFlags = [.noScript, .skipMonitor, .mayReplicate, .noMandatoryKeys, .stale]
     private static let reads: CommandFlags = [.noScript, .skipMonitor, .readonly, .noMandatoryKeys, .stale]

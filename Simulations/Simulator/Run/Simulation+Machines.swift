@@ -4,7 +4,7 @@ import Consensus
 import Node
 import Storage
 
-/// Machines: starting and crashing them, a node's turns and what it asks for in them. This is the driver that `Posix` is in
+/// Machines: starting and crashing them, a node's turns and what it asks for in them. This is the driver that `Server` is in
 /// the real world.
 extension Simulation {
     func buildMachines() {
@@ -233,7 +233,7 @@ extension Simulation {
         inputs = sources.flatMap(\.inputs)
     }
 
-    /// Says now and then what the disk has left, as `Posix` does.
+    /// Says now and then what the disk has left, as `Server` does.
     private func tellRoom(_ machine: Machine, _ node: Node, _ now: Now) {
         if time < machine.roomToldAt { return }
         machine.roomToldAt = time + .milliseconds(250)

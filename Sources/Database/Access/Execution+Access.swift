@@ -68,6 +68,7 @@ extension Execution {
         User(id: access.users[name: name]?.id ?? changes + 1, name: name, rules, table)
     }
 
+    /// Stores a user, in the place of one with its name.
     package func keep(_ user: User) {
         if !access.users.wereSet && user.id != 0 { keep(access.users.standard) }
         let value = UserRecords.value(of: user)
@@ -76,6 +77,7 @@ extension Execution {
         deliveries.accessChanged()
     }
 
+    /// Takes a user out of the state.
     package func removeUser(_ name: [UInt8]) {
         name.withView { _ = removeRecord(.user, $0) }
         access.users.remove(name)

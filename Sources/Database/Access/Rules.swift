@@ -46,6 +46,7 @@ package enum Rules {
         return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     }
 
+    /// Whether a text is a SHA-256 in lower-case digits.
     package static func isHash(_ text: [UInt8]) -> Bool {
         text.count == 2 * SHA256.byteCount && text.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
     }
@@ -53,6 +54,7 @@ package enum Rules {
     /// Whether a byte may stand in no name and no pattern.
     static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0D).contains(byte) }
 
+    /// Throws where no user may have this name.
     package static func checkName(_ name: [UInt8]) throws(AccessError) {
         if name.contains(where: isSeparator) { throw AccessError("Usernames can't contain spaces or null characters") }
         if name.isEmpty || name.count > 256 { throw AccessError("A username has 1 to 256 bytes") }
@@ -75,12 +77,14 @@ package enum Rules {
         return rules
     }
 
+    /// Throws where rules have more than `bytesMax`.
     package static func checkSize(_ rules: [[UInt8]]) throws(AccessError) {
         if rules.reduce(0, { $0 + $1.count + 1 }) > bytesMax {
             throw AccessError("The rules of a user have at most \(bytesMax) bytes")
         }
     }
 
+    /// What a client is told of a wrong rule.
     package static func failure(_ error: RuleError, in rule: [UInt8]) -> AccessError {
         AccessError("Error in ACL SETUSER modifier '\(rule.text)': \(error.rawValue)")
     }

@@ -17,6 +17,7 @@ package struct UserRules: Sendable {
     /// Of a new user, who may do nothing.
     package init(_ context: Rules.Context) { selectors = [Selector(context)] }
 
+    /// Follows one rule of ACL SETUSER.
     package mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
         guard let sign = rule.first.map({ Unicode.Scalar($0) }) else { return }
         switch (rule.keyword, sign) {

@@ -5,7 +5,7 @@ import RESP
 /// random numbers of its log entry. One instance is reused for all commands of a state machine.
 ///
 /// Its variables are not checked for overlapping access at run time (`@exclusivity(unchecked)`, here and in the keyspace): the
-/// checks were a third of a SET's instructions, and nothing in this module holds an access across a call.
+/// checks were a third of a SET's instructions, and nothing here or in the bodies holds an access across a call.
 ///
 /// Its references to what others own for as long as a command runs (the table its commands, `keyspaces` its databases, the caller the
 /// arguments) are not counted: counting them was a third of the time of a short command.

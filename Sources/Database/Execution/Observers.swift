@@ -6,6 +6,6 @@ struct Observers: OptionSet {
     static let waiters = Observers(rawValue: 1)
     /// Clients that watch keys for their transactions.
     static let watches = Observers(rawValue: 2)
-    /// Clients of this node that keep what they have read (`ChangedKeys`). Not replicated.
+    /// Clients of this node that keep what they have read. Not replicated.
     static let caches = Observers(rawValue: 4)
 }

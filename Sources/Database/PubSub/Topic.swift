@@ -39,6 +39,7 @@ package final class Topic {
         return low
     }
 
+    /// Whether a client listens.
     package func has(_ client: ClientReference) -> Bool {
         let place = place(of: client)
         return place < listeners.count && listeners[place] == client

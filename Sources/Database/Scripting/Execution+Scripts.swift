@@ -44,11 +44,13 @@ package struct ScriptShelf {
             "only what was kept is forgotten")
     }
 
+    /// Counts a library with a source of this size.
     package mutating func libraryCame(bytes: Int) {
         libraryCount += 1
         libraryByteCount += bytes
     }
 
+    /// Counts it no more.
     package mutating func libraryWent(bytes: Int) {
         libraryCount -= 1
         libraryByteCount -= bytes

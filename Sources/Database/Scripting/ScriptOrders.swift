@@ -41,6 +41,7 @@ package struct ScriptOrders {
         if !heard.isEmpty { heard.removeAll() }
     }
 
+    /// The next script of the log begins.
     package mutating func scriptBegins(_ version: ClusterVersion) {
         script += 1
         stretches = 1

@@ -77,6 +77,7 @@ package struct ClusterParameter: Sendable {
 
     func text(_ value: Int) -> String { words.isEmpty ? String(value) : words[value].description }
 
+    /// The parameter of a name, in any case.
     package static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
 }
 

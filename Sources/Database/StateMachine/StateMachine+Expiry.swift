@@ -3,7 +3,7 @@ import Base
 // Expiry is an event in the log (docs/design.md, 4.7): the entry's time decides, and the end of every entry removes
 // some of what is due, in an order that is the same on all nodes.
 extension StateMachine {
-    /// The soonest deadline of all keys, also when it has passed and keys are still to be removed. The leader proposes an
+    /// The soonest deadline of all keys and system records, also when it has passed and keys are still to be removed. The leader proposes an
     /// entry when it is due and nothing else carries the time forward. Nil when no key has one, or none is to be removed.
     package var nextDeadline: WallTime? {
         guard let soonest else { return nil }

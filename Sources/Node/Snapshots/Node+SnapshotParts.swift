@@ -5,7 +5,7 @@ import DistributedSnapshot
 import Storage
 
 /// Writing a node's part of a distributed snapshot (docs/design.md, 7.5 and 7.6): the state is recorded in one turn, encoded slice by slice at the ends of the
-/// turns that follow, and written by the file thread into a file in the format of the state files (docs/internals/state-group.files.md). It is reported
+/// turns that follow, and written by the file thread into a file in the format of the state files (docs/internals/state-files.md). It is reported
 /// when it was read back.
 extension Node {
     /// The local state of this moment. The part fails, not the node, where there can be no further record.

@@ -155,6 +155,7 @@ extension Execution {
         setRecord(.history, sequenceKey(0), value.view)
     }
 
+    /// Goes by other limits for the messages that are kept.
     package func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
         historyLimits = limits

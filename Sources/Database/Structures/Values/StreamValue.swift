@@ -146,6 +146,7 @@ import RESP
     @inline(__always)
     package func edit(_ name: ByteView) -> StreamGroupTree.Edit? { groups.edit(name) }
 
+    /// Ends what `edit` began.
     @inline(__always)
     package func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
 
