@@ -1,9 +1,10 @@
 import Base
 import Consensus
 import Database
-import Node
 import Storage
 import Testing
+
+@testable import Node
 
 /// Nodes that come back with less than they had, and what the others make of them.
 @Suite struct StandingTests {
