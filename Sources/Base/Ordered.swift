@@ -1,6 +1,6 @@
 extension Sequence {
     /// As `sorted(by:)`, and as stable. That one is compiled anew wherever it is called, which was a tenth of the optimizer's work on `Node`:
-    /// it is for hot paths alone.
+    /// use this one, except on hot paths.
     @inlinable
     package func ordered(by precedes: (Element, Element) -> Bool) -> [Element] {
         let all = Array(self)
