@@ -11,8 +11,11 @@ package struct EventQueue<Event: Sendable>: Sendable {
         var sequence: UInt64
         var event: Event
 
+        /// One number, so that comparing takes no branch.
+        private var rank: UInt128 { UInt128(time.nanoseconds) << 64 | UInt128(sequence) }
+
         func precedes(_ other: Item) -> Bool {
-            time != other.time ? time < other.time : sequence < other.sequence
+            rank < other.rank
         }
     }
 
@@ -31,36 +34,33 @@ package struct EventQueue<Event: Sendable>: Sendable {
     /// Adds an event.
     package mutating func schedule(_ event: Event, at time: Instant) {
         scheduled += 1
-        heap.append(Item(time: time, sequence: scheduled, event: event))
-        var child = heap.count - 1
-        while child > 0 {
-            let parent = (child - 1) / 2
-            if !heap[child].precedes(heap[parent]) { break }
-            heap.swapAt(child, parent)
-            child = parent
+        let item = Item(time: time, sequence: scheduled, event: event)
+        var hole = heap.count
+        heap.append(item)
+        while hole > 0, item.precedes(heap[(hole - 1) / 2]) {
+            heap[hole] = heap[(hole - 1) / 2]
+            hole = (hole - 1) / 2
         }
+        heap[hole] = item
     }
 
     /// Takes out the next event.
     package mutating func next() -> (time: Instant, sequence: UInt64, event: Event)? {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
-        if !heap.isEmpty {
-            heap[0] = last
-            sink()
-        }
+        if !heap.isEmpty { sink(last) }
         return (first.time, first.sequence, first.event)
     }
 
-    private mutating func sink() {
-        var parent = 0
-        while true {
-            var least = parent
-            let left = 2 * parent + 1
-            if left < heap.count, heap[left].precedes(heap[least]) { least = left }
-            if left + 1 < heap.count, heap[left + 1].precedes(heap[least]) { least = left + 1 }
-            if least == parent { return }
-            heap.swapAt(parent, least)
-            parent = least
+    /// Fills the hole at the root.
+    private mutating func sink(_ item: Item) {
+        var hole = 0
+        while 2 * hole + 1 < heap.count {
+            var child = 2 * hole + 1
+            if child + 1 < heap.count { child += heap[child + 1].precedes(heap[child]) ? 1 : 0 }
+            if item.precedes(heap[child]) { break }
+            heap[hole] = heap[child]
+            hole = child
         }
+        heap[hole] = item
     }
 }

@@ -61,9 +61,10 @@ package struct NodeOptions: Sendable {
         }
     }
 
-    package init(id: NodeID, clusterID: ClusterID, members: [Member], commands: CommandTable) {
+    /// - Parameter release: by default this build, worked out from `commands`.
+    package init(id: NodeID, clusterID: ClusterID, members: [Member], commands: CommandTable, release: Release? = nil) {
         self.commands = commands
-        release = Release(commands: commands)
+        self.release = release ?? Release(commands: commands)
         self.id = id
         self.clusterID = clusterID
         self.members = members.ordered { $0.id < $1.id }

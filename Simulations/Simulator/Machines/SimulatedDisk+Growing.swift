@@ -21,7 +21,7 @@ extension SimulatedDisk {
         switch pending.operation.action {
         case .extend(let name, let offset, let block):
             let view = block.buffer.view
-            try demand(hash(view, seed: 1) == pending.digest, "a block is left alone while it is written to \(name)")
+            try demand(CRC64.checksum(view) == pending.digest, "a block is left alone while it is written to \(name)")
             if offset == 0 { files[name.temporary] = SimulatedFile(zeros: 0) }
             guard let file = files[name.temporary] else { throw missing(name.temporary) }
             try demand(file.bytes.count == offset, "\(name) grows at its end")

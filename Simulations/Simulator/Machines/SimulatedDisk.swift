@@ -112,13 +112,13 @@ package final class SimulatedDisk {
         case .write(_, let offset, let block):
             let view = block.buffer.view
             try demandAligned(view, offset: offset)
-            return queue(Pending(operation: operation, doneAt: now, digest: hash(view, seed: 1)), at: now)
+            return queue(Pending(operation: operation, doneAt: now, digest: CRC64.checksum(view)), at: now)
         case .rename, .remove:
             return queue(Pending(operation: operation, doneAt: now), at: now)
         case .extend(_, let offset, let block):
             let view = block.buffer.view
             try demandAligned(view, offset: offset)
-            return queueGrowing(Pending(operation: operation, doneAt: now, digest: hash(view, seed: 1)), at: now)
+            return queueGrowing(Pending(operation: operation, doneAt: now, digest: CRC64.checksum(view)), at: now)
         case .publish, .discard:
             return queueGrowing(Pending(operation: operation, doneAt: now), at: now)
         }
@@ -226,7 +226,7 @@ package final class SimulatedDisk {
         case .write(let name, let offset, let block):
             let view = block.buffer.view
             try demandBlocks(name: name, offset: offset, count: view.count)
-            try demand(hash(view, seed: 1) == pending.digest, "a block is left alone while it is written to \(name)")
+            try demand(CRC64.checksum(view) == pending.digest, "a block is left alone while it is written to \(name)")
             guard let file = files[name] else { throw missing(name) }
             file.write(view, from: 0, count: view.count, at: offset)
             remember((file, offset, view.count))

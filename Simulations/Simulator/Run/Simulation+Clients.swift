@@ -188,7 +188,7 @@ extension Simulation {
 
     /// - Parameter expectation: nil for a command that is answered by messages.
     private func send(_ command: String, _ expectation: Client.Expectation?, _ client: Client, _ buffer: ByteBuffer) {
-        let words = command.split(separator: " ").map { Array($0.utf8) }
+        let words = Array(command.utf8).split(separator: UInt8(ascii: " ")).map(Array.init)
         if let expectation { send(words, expectation, client, buffer) } else { appendRequest(words, to: buffer) }
     }
 

@@ -48,7 +48,7 @@ extension Simulation {
     private func nodeOptions(_ machine: Machine) -> NodeOptions {
         let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
         let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
-        var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard)
+        var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard, release: machine.isUpgraded ? Simulation.nextRelease : Simulation.release)
         // Clocks that nobody has set are the right ones.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
@@ -61,15 +61,15 @@ extension Simulation {
         result.absentAfter = options.absentAfter
         result.forlornAfter = .milliseconds(1_000)
         result.scriptSlice = options.scriptSlice
-        if machine.isUpgraded { result.release = Simulation.nextRelease }
         result.scriptStretch = options.scriptStretch
         result.snapshots = options.snapshots
         result.stateFiles = options.stateFiles
         return result
     }
 
+    private static let release = Release(commands: .standard)
     /// It carries out the log as this one does, and knows one version more.
-    private static let nextRelease = Release(name: "next", semantics: Release(commands: .standard).semantics + [0])
+    private static let nextRelease = Release(name: "next", semantics: release.semantics + [0])
 
     /// Before a start: another release may have been installed. There is a way back as long as somebody else has the old one.
     private func install(on machine: Machine) {
@@ -205,8 +205,8 @@ extension Simulation {
         wakeSpuriously(machine)
         tellRoom(machine, node, now)
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
-        inputs.removeFirst(min(limit, inputs.count))
-        inputs += machine.inbox
+        if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
+        if !machine.inbox.isEmpty { inputs += machine.inbox }
         machine.inbox = consume inputs
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try observeChannels(machine)

@@ -8,8 +8,11 @@ import Storage
 extension Simulation {
     /// Tells the oracle what happened on a machine's channels in the turn that ends.
     func observeChannels(_ machine: Machine) throws(Violation) {
-        guard let node = machine.node, let events = node.channelEvents, !events.isEmpty else { return }
-        node.channelEvents = []
+        guard let node = machine.node, node.channelEvents?.isEmpty == false, var events = node.channelEvents.take() else { return }
+        defer {
+            events.clear()
+            node.channelEvents = events
+        }
         for event in events {
             switch event {
             case .opened(let id):

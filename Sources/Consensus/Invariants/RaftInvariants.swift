@@ -136,11 +136,11 @@ package enum RaftInvariants {
         var durableSequence: UInt64
         var round: UInt64
 
-        package init(_ raft: Raft) {
+        package init(_ raft: borrowing Raft) {
             term = raft.term
             vote = raft.vote
             role = raft.role
-            isStanding = raft.role == .candidate || raft.votesSoFar != nil
+            isStanding = raft.votesSoFar == nil ? role == .candidate : true
             leader = raft.leader
             commitIndex = raft.commitIndex
             commitTerm = raft.term(at: raft.commitIndex)

@@ -105,12 +105,16 @@ extension StateMachine {
     /// All parameters as they are recorded.
     var recordedParameters: [(name: StaticString, value: Int)] {
         var (values, first) = (execution.parameters, ClusterParameter.Values())
-        let version =
-            execution.clusterVersion == .first ? [] : [(StateMachine.versionParameter, Int(execution.clusterVersion.rawValue))]
-        return ClusterParameter.all.compactMap { parameter in
+        var recorded: [(name: StaticString, value: Int)] = []
+        recorded.reserveCapacity(ClusterParameter.all.count + 1)
+        for parameter in ClusterParameter.all {
             let value = parameter.path(&values, nil)
-            return parameter.isAlwaysRecorded || value != parameter.path(&first, nil) ? (parameter.name, value) : nil
-        } + version
+            if parameter.isAlwaysRecorded || value != parameter.path(&first, nil) { recorded.append((parameter.name, value)) }
+        }
+        if execution.clusterVersion != .first {
+            recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
+        }
+        return recorded
     }
 
     /// The cluster's version, among the parameters that are recorded. Nobody sets it by this name.

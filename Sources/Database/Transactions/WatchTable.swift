@@ -103,7 +103,7 @@ final class WatchTable {
     /// Those that broke since the last call, in the order of the clients.
     func takeBroken() -> [Watcher] {
         if broken.isEmpty { return [] }
-        let taken = broken.ordered { $0.client < $1.client }
+        let taken = broken.sorted { $0.client < $1.client }
         broken.removeAll()
         return taken
     }
