@@ -33,6 +33,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case channel
         /// Who keeps what it has read is told when that changes.
         case caching
+        /// A change of the users that was acknowledged holds at every node.
+        case access
         /// A key with a time to live is gone when its time is over, and only then.
         case expiry
         /// A scan returns what is there from its beginning to its end, and nothing that was gone before (Redis, SCAN).

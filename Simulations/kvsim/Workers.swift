@@ -126,7 +126,12 @@ struct Workers {
 
     private mutating func ended(_ stride: WorkerStride, _ status: Int32, _ worker: Int) {
         guard status != 0, let (seed, variant) = seeds[worker] else { return }
-        tell("seed \(seed): FAILED the process stopped (status \(status)): an invariant does not hold, see above\n")
+        let message = "the process stopped (status \(status)): an invariant does not hold"
+        if request.isJSON {
+            tell("{\"ok\":false,\"seed\":\(seed),\"violation\":\"invariant\",\"message\":\"\(message)\"}\n")
+        } else {
+            tell("seed \(seed): FAILED \(message), see above\n")
+        }
         outcome.failures.append(Failure(seed: seed, variant: variant, kind: nil))
         start(WorkerStride(next: seed + stride.step, step: stride.step, end: stride.end))
     }

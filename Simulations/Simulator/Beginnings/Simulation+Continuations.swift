@@ -132,6 +132,7 @@ extension Simulation {
         let report = simulation.run()
         trace.add(report.hash.value)
         statistics.events += report.statistics.events
+        statistics.simulatedMicroseconds += report.statistics.simulatedMicroseconds
         if let violation = report.violation {
             throw Violation(.restoration, "a cluster that \(what), seed \(simulation.options.seed): \(violation)")
         }

@@ -44,6 +44,8 @@ final class Client {
         case kept(KeptStep)
         /// A command of a client that streams.
         case streamed(StreamStep)
+        /// A command of the warden or a guest.
+        case user(UserStep)
         /// KV.SNAPSHOT TAKE: an id, or that too many are open.
         case snapshot
         /// A command of a scenario, which shows the answer.
@@ -73,6 +75,9 @@ final class Client {
         case keeper
         /// Sends on without waiting for replies.
         case streamer
+        /// Makes users and shuts them out, as which the next ones log in.
+        case warden
+        case guest
         /// Hands leadership on when told.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.
@@ -116,6 +121,8 @@ final class Client {
     var bank = BankState()
     /// What it knows of its counter.
     var stream = StreamState()
+    /// Who it is logged in as.
+    var visit = Visit()
     /// What it listens to, by channel, and when it asked to leave last.
     var listening: [Int: Int] = [:]
     var leftAt = Instant(nanoseconds: 0)

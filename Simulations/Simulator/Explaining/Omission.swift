@@ -26,6 +26,7 @@ package struct Omission: Sendable {
         setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin), setting("rot", \.disksRot, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
         setting("coincidences", \.coincidesOneIn, 0), setting("ambushes", \.lurksOneIn, 0),
+        setting("guests", \.guestCount, 0), setting("wrapping", \.wrapsDrawn, false),
         setting("otherClients", \.clientCount, 1),
     ]
 

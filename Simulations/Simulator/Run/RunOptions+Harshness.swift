@@ -16,6 +16,9 @@ extension RunOptions {
         lurksOneIn = random.choice(of: [0, 2, 4])
         if keeperCount == 0, random.chance(1, in: 8) { keeperCount = 1 }
         if keeperCount > 0 { readingKeeperCount = 4 }
+        var company = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
+        guestCount = company.chance(1, in: 5) ? 3 : 0
+        wrapsDrawn = company.chance(1, in: 4)
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawStorm(&random)

@@ -82,6 +82,10 @@ package struct RunOptions: Sendable {
     package var keeperCount = 0
     /// More of those, which write nothing: their connections outlive what ends those of writers.
     package var readingKeeperCount = 0
+    /// Clients that log in as users who come and go.
+    var guestCount = 0
+    /// Commands of all families also stand in transactions and scripts.
+    var wrapsDrawn = false
     /// Clients mostly connect to the leader, as those do that know Sentinel.
     var seeksLeader = false
     /// Clients ask how long keys still live.

@@ -5,6 +5,8 @@ import Database
 package struct RunStatistics: Equatable, Sendable {
     package var events: UInt64 = 0
     package var turns: UInt64 = 0
+    /// Time that has passed in the run, and in the clusters that went on from its cuts.
+    package var simulatedMicroseconds: UInt64 = 0
     package var elections = 0
     package var committed: UInt64 = 0
     package var operations = 0
@@ -103,7 +105,7 @@ package struct RunReport: Sendable {
         let s = statistics
         let numbers: [(String, UInt64)] = [
             ("seed", seed), ("nodes", UInt64(nodeCount)), ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
-            ("events", s.events),
+            ("simulatedMicroseconds", s.simulatedMicroseconds), ("events", s.events),
             ("turns", s.turns), ("operations", UInt64(s.operations)), ("answered", UInt64(s.acknowledged)),
             ("unknown", UInt64(s.unknown)), ("refused", UInt64(s.refused)), ("entries", s.committed),
             ("drawn", UInt64(s.drawn)), ("drawnErrors", UInt64(s.drawnErrors)), ("scans", UInt64(s.scans)),

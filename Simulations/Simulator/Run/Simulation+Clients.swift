@@ -15,6 +15,7 @@ extension Simulation {
         buildListeners()
         buildKeepers()
         buildStreamers()
+        buildGuests()
     }
 
     @discardableResult
@@ -118,6 +119,7 @@ extension Simulation {
         client.bank.connectionIsLost()
         loseListening(client)
         client.kept.values.removeAll()
+        client.visit = Visit()
         client.link = nil
         client.epoch += 1
     }
@@ -139,6 +141,8 @@ extension Simulation {
         case .listener: sendListening(client) { send($0, $1, client, buffer) }
         case .keeper: sendKept(client) { send($0, $1, client, buffer) }
         case .streamer: sendStream(client) { send($0, $1, client, buffer) }
+        case .warden: sendUsers(client) { send($0, $1, client, buffer) }
+        case .guest: sendVisit(client) { send($0, $1, client, buffer) }
         case .operator: sendTransfer(client, buffer)
         case .auditor: sendAudit(client, buffer)
         case .snapshots: sendSnapshots(client) { send($0, .snapshot, client, buffer) }
@@ -250,10 +254,16 @@ extension Simulation {
         if options.asksForSaves, client.random.chance(1, in: 30) {
             send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, client, buffer)
         }
+        let isTransaction = options.wrapsDrawn && client.random.chance(1, in: 4)
+        if isTransaction { send("MULTI", .queued, client, buffer) }
         for _ in 0..<1 + client.random.index(below: options.pipelineMax) {
-            let words = client.generator.draw()
+            var words = client.generator.draw()
+            if options.wrapsDrawn, client.random.chance(1, in: 8) {
+                words = ["EVAL", "return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) } + words
+            }
             send(words, .drawn(words), client, buffer)
         }
+        if isTransaction { send("EXEC", .any, client, buffer) }
     }
 
     private func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {

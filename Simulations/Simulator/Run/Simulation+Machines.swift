@@ -55,7 +55,7 @@ extension Simulation {
         result.raft = options.raft
         result.raft.id = machine.id
         // Without it a connection's first command is proposed in the turn in which it comes, which scenarios and planted faults count on.
-        result.access.confirmsLogins = options.planted == nil && !options.faultWeights.isEmpty
+        result.access.confirmsLogins = options.planted == nil && !options.faultWeights.isEmpty || options.guestCount > 0
         result.log = options.log
         result.limits = options.limits
         result.absentAfter = options.absentAfter

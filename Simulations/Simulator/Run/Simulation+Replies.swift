@@ -103,6 +103,7 @@ extension Simulation {
             }
         case .kept(let step): try takeKept(step, reply, client)
         case .streamed(let step): try takeStreamed(step, reply, client)
+        case .user(let step): try takeUser(step, reply, client)
         case .snapshot: try takeSnapshotReply(reply, client)
         case .scripted: client.heard.append(reply)
         case .any, .planted: break
@@ -170,7 +171,10 @@ extension Simulation {
         case .banker, .publisher, .keeper:
             // All that they leave in the state counts in every digest.
             schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
-        case .listener: schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
+        case .guest:
+            if client.random.chance(1, in: 12) { hangUp(client) }
+            schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
+        case .listener, .warden: schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
         case .consumer: schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .operator: hangUp(client)
         case .snapshots:

@@ -46,6 +46,8 @@ package final class Simulation {
     var waitingOrder: WaitingOrder
     /// What is known of messages, in runs with clients that listen.
     var channels: ListeningRecord?
+    /// The users that were made, in runs with guests.
+    var passes: [Pass] = []
     var keys: KeySpace
     var connectionCount = 0
 
@@ -134,6 +136,7 @@ package final class Simulation {
     /// Lets the run happen.
     package func run() -> RunReport {
         var violation: Violation?
+        let began = time
         do throws(Violation) {
             try begin()
             while phase != .over { try step() }
@@ -147,6 +150,7 @@ package final class Simulation {
             for machine in machines { note(describe(machine)) }
         }
         for machine in machines { trace.add(machine.disk.trace.value) }
+        statistics.simulatedMicroseconds += (time - began).rawValue / 1000
         return RunReport(
             seed: options.seed, nodeCount: options.nodeCount, hash: trace, violation: violation, endedAt: time,
             statistics: finalStatistics())
@@ -154,7 +158,9 @@ package final class Simulation {
 
     /// Sets everything going.
     func begin() throws(Violation) {
-        note("\(options)")
+        if tracer != nil {
+            for option in Mirror(reflecting: options).children { note("option \(option.label ?? ""): \(option.value)") }
+        }
         for machine in machines where !machine.isGone { try start(machine) }
         for client in clients { schedule(client, after: client.random.duration(in: Nanoseconds(0)...options.thinkTime)) }
         if options.isScripted { return }
