@@ -28,6 +28,14 @@ import Testing
         func each(_ lines: [String], _ client: ConnectionID) -> [String] { lines.flatMap { call([$0], client) } }
     }
 
+    @Test func anEmptyTransactionUsesItsIDLikeAnyOther() throws {
+        let scene = try start()
+        let client = scene.cluster.connect(scene.machine)
+        #expect(scene.each(["KV.ONCE a INCR n", "MULTI", "KV.ONCE a EXEC"], client).last?.hasPrefix("-") == true)
+        for _ in 0..<2 { #expect(scene.each(["MULTI", "KV.ONCE b EXEC"], client) == ["+OK", "*0"]) }
+        #expect(scene.each(["KV.ONCE b INCR n"], client).last?.hasPrefix("-") == true)
+    }
+
     /// Every reply by its place, whether the lines come at once or one by one.
     @Test(arguments: [
         (

@@ -224,7 +224,7 @@ extension Node {
             abortExec(connection, command, "EXECABORT Transaction discarded because of: \(roomError)")
             return .taken
         }
-        if transaction.commands == 0 && !connection.isWatching {
+        if transaction.commands == 0 && !connection.isWatching && id == nil {
             beginReply(connection)
             noteCommand(connection, command)
             endTransaction(connection)
