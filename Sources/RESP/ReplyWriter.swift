@@ -229,10 +229,7 @@ package struct ReplyWriter {
     private func aggregate(_ marker: UInt8, _ count: Int) {
         check(count >= 0, "an aggregate has no negative length")
         if discards { return }
-        if count < 10 {
-            let word = UInt32(marker) | UInt32(0x30 + count) << 8 | UInt32(lineEnd) << 16
-            return buffer.extend(by: 4).storeBytes(of: word.littleEndian, as: UInt32.self)
-        }
+        if count < 10 { return buffer.extend(by: 4).storeBytes(of: shortHeader(marker, UInt32(count)), as: UInt32.self) }
         let room = buffer.reserve(24)
         buffer.commit(header(room, 0, marker, UInt64(count)))
     }
@@ -254,14 +251,18 @@ package struct ReplyWriter {
     }
 }
 
+/// Marker, digit, carriage return and line feed, for one store.
+@inline(__always)
+private func shortHeader(_ marker: UInt8, _ digit: UInt32) -> UInt32 {
+    (UInt32(marker) | (0x30 + digit) << 8 | UInt32(lineEnd) << 16).littleEndian
+}
+
 /// Writes a marker, a length and a line end at `offset` (at most 23 bytes); returns the offset behind them.
 @inline(__always)
 func header(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ marker: UInt8, _ length: UInt64) -> Int {
     check(room.count - offset >= 23, "a header has room")
     if length < 10 {
-        // Marker, digit, carriage return, line feed in one store.
-        let word = UInt32(marker) | UInt32(0x30 + length) << 8 | UInt32(lineEnd) << 16
-        room.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt32.self)
+        room.storeBytes(of: shortHeader(marker, UInt32(length)), toByteOffset: offset, as: UInt32.self)
         return offset + 4
     }
     room.storeBytes(of: marker, toByteOffset: offset, as: UInt8.self)
