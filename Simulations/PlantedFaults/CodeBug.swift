@@ -89,6 +89,23 @@ package struct CodeBug: Sendable {
             "installKeepsOpenChange",
             "A change of the members that was never committed outlives an installation: majorities that do not meet."),
         .init("dropLearnerReads", "A node that has no vote yet gets no read index: its clients wait for ever."),
+        .init(
+            "changeBeforeOwnCommit", "A new leader changes the members before its first commit: an acknowledged write is lost."),
+        .init(
+            "leakUncommittedBytes",
+            "Of entries committed together only the last gives its room back: in time the leader takes no write."),
+        .init(
+            "learnerRefusesVote", "A node that has not heard of its promotion gives no vote: a majority runs and elects nobody."),
+        .init(
+            "learnersKeepLeader",
+            "Nodes without a vote keep a cut-off leader in office: its clients wait and are never refused."),
+        .init("preVoteClearsVote", "A follower that asks for pre-votes forgets whom it voted for: two leaders in a term."),
+        .init(
+            "reuseMemberID",
+            "A new member gets the id of one that was removed: it is taken for that one, and may be told to end."),
+        .init(
+            "stepDownDropsGathered",
+            "Reads that wait for the next round are lost with the leadership: the node answers no read again."),
         // Storage.
         .init(
             "forgetHardState", "When segments are let go of, term and vote are not stated again: a node votes twice in a term."),
@@ -110,6 +127,12 @@ package struct CodeBug: Sendable {
         .init(
             "overwriteLastFrame", "After recovery the log goes on at its last frame, not behind it: acknowledged writes are lost."
         ),
+        .init(
+            "recoverAsWhole",
+            "A wiped node that restarts before it has its state back votes again: an acknowledged write is lost."),
+        .init(
+            "trustLastWrite",
+            "Recovery takes a frame in the page cache for durable: a later power loss takes what was acknowledged."),
         // Node.
         .init("readOneEarly", "A read is served one entry too soon: it may miss a write that was answered before it."),
         .init(
@@ -141,12 +164,42 @@ package struct CodeBug: Sendable {
         .init("heldRepliesStay", "Replies held for a snapshot are not sent at its end: their clients wait for ever."),
         .init(
             "holdLeaks", "A socket that becomes writable gets replies that a strict snapshot holds: the cut is no point in time."),
+        .init(
+            "fetchFromGoneLeader",
+            "A node waits for the state file of a leader that is gone: it stays behind, and its clients wait."),
+        .init(
+            "fileWithOpenChange",
+            "A state file has the members of the log's end: a change that was undone is back after a restart."),
+        .init(
+            "heldClosesLost",
+            "A connection that is to be closed during a strict snapshot stays open and deaf: its client waits for ever."),
+        .init(
+            "installSkipsMissed",
+            "Listeners are caught up from the installed state, not from the old one: messages are lost without a word."),
+        .init(
+            "installStopsTracking",
+            "An installed state does not tell of changed keys: what clients cache from then on stays old."),
+        .init(
+            "loginConfirmedForGood",
+            "One read index counts for all later logins of a connection: a node that is behind takes a revoked password."),
+        .init(
+            "newLinkNoResend",
+            "Commands that a broken link lost are not sent again to the same leader: the node's writers wait for ever."),
+        .init(
+            "refusedClaimCounts",
+            "A node hands out an element although it was told that it has gone back: two clients get it."),
+        .init(
+            "newcomerByLength", "A deposed leader with a long log refuses a member that came meanwhile: a majority elects nobody."
+        ),
         // DistributedSnapshot.
         .init(
             "recordBehindMarker", "A channel is recorded behind its marker: a snapshot holds frames that were never sent in it."),
         .init("recordOneSnapshot", "A frame is recorded for the oldest open snapshot alone: the others lack it."),
         .init("skipNewChannel", "A channel that opens during a snapshot is not recorded: frames in flight are missing."),
         .init("restartedTakesPart", "A node that has restarted records for its earlier run: the cut is inconsistent."),
+        .init(
+            "runsNotPassedOn",
+            "A node does not tell the others of a newer run: what follows from it gets into a cut that lacks the cause."),
         // Database.
         .init("executeAgain", "Commands that are sent again are carried out again."),
         .init("seedOutlivesEntry", "Random commands go on with the generator that the last read left: nodes differ."),
@@ -165,5 +218,23 @@ package struct CodeBug: Sendable {
         .init(
             "brokenWatchUnrecorded",
             "That a watched key has changed is not in the state: after a restart EXEC goes through on one node."),
+        .init(
+            "loadedAbsentServed",
+            "A loaded state forgets which nodes are absent, and serves their waiting clients: nodes differ."),
+        .init(
+            "loadedFieldsStay",
+            "Deadlines of a loaded hash's fields are not followed: they do not expire on that node, and nodes differ."),
+        .init(
+            "loadedWatchesBlind",
+            "Watches of a loaded state see no changes until the next WATCH: EXEC goes through on one node."),
+        .init(
+            "onceTwinWaitsOn",
+            "Of two that wait with one id of KV.ONCE only the first is answered: the other hangs, or pops a second element."),
+        .init(
+            "swapLeavesHandovers",
+            "What was popped for a lost client before SWAPDB goes back into the wrong database: its queue loses it."),
+        .init(
+            "watchOutlivesDeadline",
+            "A watched key that is due and not removed yet counts as unchanged: EXEC goes through under an expired lock."),
     ]
 }

@@ -93,6 +93,7 @@ extension Raft {
     /// Asks whether it would be elected, without disturbing anybody by a new term.
     private mutating func becomePreCandidate() {
         if role == .candidate, selfAnswer { votesSoFar = [options.id] + progress.filter { $0.answer == true }.map(\.peer) }
+        if isPlanted("preVoteClearsVote"), role == .follower { vote = nil }
         become(.preCandidate, leader: nil)
         isTransferCampaign = false
         beginCampaign()
@@ -176,6 +177,9 @@ extension Raft {
     }
 
     mutating func receiveVoteRequest(_ request: Message.VoteRequest, from peer: NodeID) {
+        if isPlanted("learnerRefusesVote"), !configuration.isVoter(options.id) {
+            return send(.voteResponse(granted: false), to: peer)
+        }
         let isFree = vote == peer || (vote == nil && leader == nil)
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
@@ -281,6 +285,10 @@ extension Raft {
             if node == id { return true }
             guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
             return now - max(peers[position].lastHeard, peers[position].lastBusy) < limit
+        }
+        if isPlanted("learnersKeepLeader") {
+            let heard = peers.filter { !$0.isReturning && now - $0.lastHeard < limit }
+            if heard.count + 1 >= configuration.majority { return }
         }
         if !active {
             meets("leaderWithoutQuorum")

@@ -68,6 +68,7 @@ extension Raft {
     /// Whether nothing that came before can still turn out otherwise.
     private var mayChangeMembers: Bool {
         if options.faults.contains(.changeAtOnce) { return transfer == nil }
+        if isPlanted("changeBeforeOwnCommit") { return !isChanging && transfer == nil }
         return canServe && configurations.newest.index <= commitIndex && transfer == nil && !configuration.isJoint
     }
 

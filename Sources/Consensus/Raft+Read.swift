@@ -124,6 +124,7 @@ extension Raft {
     mutating func failOwnReads() {
         if reads.isFlying { meets("readsOfDeposedLeader") }
         for request in reads.flying where request.origin == options.id { pending.failedReads.append(request.id) }
+        if isPlanted("stepDownDropsGathered") { reads.gathering.removeAll() }
         for request in reads.gathering where request.origin == options.id { pending.failedReads.append(request.id) }
         reads.flying.removeAll(keepingCapacity: true)
         reads.gathering.removeAll(keepingCapacity: true)

@@ -253,6 +253,7 @@ package struct Raft: Sendable {
             var next = commitIndex
             while next < index {
                 next = next.next
+                if isPlanted("leakUncommittedBytes"), next < index { continue }
                 uncommittedBytes -= log.payloadBytes(at: next)
             }
             check(uncommittedBytes >= 0, "uncommitted bytes are counted right")

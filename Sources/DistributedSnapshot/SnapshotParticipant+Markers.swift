@@ -173,7 +173,7 @@ extension SnapshotParticipant {
             }
             news.append(run)
         }
-        if news.isEmpty { return }
+        if news.isEmpty || isPlanted("runsNotPassedOn") { return }
         let payload = SnapshotMessage.runs(news).encoded()
         for peer in peers where peer.outgoing != nil && peer.node != source {
             effects.append(.send(to: peer.node, payload: payload))

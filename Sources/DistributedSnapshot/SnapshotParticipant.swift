@@ -56,6 +56,9 @@ package struct SnapshotParticipant: Sendable {
 
     /// Ids of the snapshots that are not over, oldest first.
     package var openIDs: [SnapshotID] { open.map(\.id) }
+
+    /// The newest run of another node that this one has heard of; 0 for none.
+    package func newestRun(of peer: NodeID) -> Incarnation { position(peer).map { peers[$0].newestRun } ?? Incarnation(0) }
     /// Whether replies to clients are held.
     package var holdsReplies: Bool { holdingSince != nil }
     /// Newest runs known, this one included, by number.

@@ -142,7 +142,7 @@ extension Node {
     func claimAnswered(_ number: UInt64, _ isItsOwn: Bool) {
         guard let connection = clients[number], !connection.isClosing, let (handover, reply) = connection.claimed else { return }
         connection.claimed = nil
-        if !isItsOwn || shutdown?.hasEndedRun == true { return closeUnanswered(connection) }
+        if !isItsOwn && !isPlanted("refusedClaimCounts") || shutdown?.hasEndedRun == true { return closeUnanswered(connection) }
         reply.withView { reply in
             // The answer itself is a proof. Where it took too long to be one, another is needed.
             if group.isSure { finishWaiting(connection, reply, handover: handover) } else { claim(handover, connection, reply) }

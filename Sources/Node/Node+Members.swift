@@ -33,11 +33,13 @@ extension Node {
     /// Whether a node can have come after what this node's log says of the members.
     private func isNewer(_ node: NodeID) -> Bool { node > group.raft.configuration.newestID }
 
-    /// A node that this one's log does not know may have come while this one was away: who has more of the log is heard, or nobody might be left
-    /// from whom this node learns it.
+    /// A node that this one's log does not know may have come while this one was away: who may have more of the log is heard, or nobody might be left
+    /// from whom this node learns it. What is not committed here counts for nothing: it may be of a lost term, and longer than all that came after.
     func admitNewcomer(_ hello: PeerHello) {
         guard hello.clusterID == options.clusterID, hello.receiver == id, peerPosition(hello.sender) == nil,
-            isNewer(hello.sender), hello.lastIndex > group.raft.lastIndex, group.raft.leader == nil,
+            isNewer(hello.sender),
+            hello.lastIndex > (isPlanted("newcomerByLength") ? group.raft.lastIndex : group.raft.commitIndex),
+            group.raft.leader == nil,
             peers.count < Configuration.membersMax
         else { return }
         _ = insert(hello.sender)

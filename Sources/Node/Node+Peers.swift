@@ -103,7 +103,7 @@ extension Node {
             peers[index].dialAt = now.instant
             peers[index].retryDelay = options.dialRetryMin
             group.raft.peerReset(peer, isConnected: false, now: now, random: random.next())
-            if group.sentTo?.leader == peer { group.sentTo = nil }
+            if group.sentTo?.leader == peer, !isPlanted("newLinkNoResend") { group.sentTo = nil }
         } else {
             retryLater(index)
         }
@@ -238,7 +238,7 @@ extension Node {
         // Ahead of any vote: whoever is elected knows the clocks of a majority.
         sayPresence(on: link)
         group.raft.peerReset(hello.sender, isConnected: true, now: now, random: random.next())
-        if group.sentTo?.leader == hello.sender { group.sentTo = nil }
+        if group.sentTo?.leader == hello.sender, !isPlanted("newLinkNoResend") { group.sentTo = nil }
     }
 
     // MARK: frames

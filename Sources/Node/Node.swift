@@ -353,6 +353,8 @@ package final class Node {
 
     /// Distributed snapshots that are not over for this node.
     package var openSnapshots: [SnapshotID] { participant.openIDs }
+    /// The newest run of another node that snapshots know of here.
+    package func newestRun(of peer: NodeID) -> Incarnation { inPlace(&participant) { $0.newestRun(of: peer) } }
 
     /// Consensus as it is now (a copy), for checkers and status.
     package var raft: Raft { group.raft }

@@ -287,7 +287,7 @@ struct LogRecovery {
                 throw Misplaced(reason: "what it remembers of another node makes no sense")
             }
             log.remember(memory)
-        case .standing: log.isReturning = header.index != 0
+        case .standing: log.isReturning = header.index != 0 && !isPlanted("recoverAsWhole")
         case .trimmed:
             trimmedBefore = max(trimmedBefore, header.index)
         }
@@ -338,7 +338,7 @@ struct LogRecovery {
     /// disk: its writer was ended before the sync was over, or the sync failed, after which the kernel takes the pages for clean. (What was
     /// written before it was durable before it began.) Blocks that get the bytes that they have survive a torn write.
     private func writeLastAgain() throws(StorageError) {
-        guard let last = lastWrite else { return }
+        guard let last = lastWrite, !isPlanted("trustLastWrite") else { return }
         let block = DiskBlock(capacity: last.byteCount)
         try source.read(last.file, offset: last.offset, count: last.byteCount, into: block.buffer)
         guard block.buffer.count == last.byteCount else {

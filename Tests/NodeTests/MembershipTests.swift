@@ -106,6 +106,30 @@ import Testing
         #expect(cluster.ask("INCR n", third) == ":51\r\n")
     }
 
+    /// It led and was cut off, and its log has grown longer than the one that counts.
+    @Test func aDeposedLeaderWithALongLogHearsWhoCameMeanwhile() throws {
+        let cluster = try MiniCluster(3) { ($0.limits.batchBytesMax, $0.limits.entryBytesMax) = (64, 64) }
+        let first = cluster.elect()
+        let deposed = cluster.machines[first]
+        let client = cluster.connect(deposed)
+        cluster.send("SET n 0\r\n", client, deposed)
+        cluster.run(milliseconds: 50)
+        cluster.silent = [first]
+        cluster.send(String(repeating: "DEL \(String(repeating: "-", count: 60))\r\n", count: 100), client, deposed)
+        cluster.run(milliseconds: 100)
+        cluster.crash(first)
+        cluster.silent = []
+        let fourth = try add(cluster)
+        let second = cluster.elect()
+        let third = 3 - first - second
+        #expect(cluster.ask("KV.MEMBER REMOVE \(third + 1)", cluster.machines[second], milliseconds: 500) == "+OK\r\n")
+        for index in [second, third] { cluster.crash(index) }
+        try cluster.start(deposed)
+        try #require(try #require(deposed.node).raft.lastIndex > #require(fourth.node).raft.lastIndex)
+        cluster.run(milliseconds: 5_000)
+        #expect(cluster.ask("INCR n", deposed) == ":1\r\n")
+    }
+
     /// It was started without the others before it was added, and has data.
     @Test func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
         let cluster = try MiniCluster(3)

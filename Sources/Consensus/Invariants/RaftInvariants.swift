@@ -21,6 +21,9 @@ package enum RaftInvariants {
         }
         guard raft.role == .leader else { return nil }
         if !raft.configuration.isVoter(raft.options.id) { return "a leader has no vote" }
+        if raft.configurations.newest.index >= raft.termStart, raft.commitIndex < raft.termStart {
+            return "a change of the group before the leader's first commit"
+        }
         if items.count > 2, raft.canServe, items.filter({ $0.index > raft.commitIndex }).count > 1 {
             return "two changes of the group at once"
         }
@@ -106,6 +109,7 @@ package enum RaftInvariants {
             }
             if peer.roundConfirmed > raft.reads.round { return "\(name): confirmed a round that did not begin" }
         }
+        if raft.commitIndex == raft.lastIndex, raft.uncommittedBytes != 0 { return "bytes wait for their commit, and no entry" }
         return nil
     }
 

@@ -212,7 +212,7 @@ extension Execution {
             isTriedAgain = false
         }
         forget(waiter)
-        if let once = waiter.once { answerOthers(with: once) }
+        if let once = waiter.once, !isPlanted("onceTwinWaitsOn") { answerOthers(with: once) }
         return true
     }
 

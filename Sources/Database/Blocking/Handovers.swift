@@ -96,7 +96,7 @@ extension Execution {
 
     /// Two databases have changed places, and what was taken out of them goes back to where its list is now.
     func swapHandovers(_ first: Int, _ second: Int) {
-        if clusterVersion < .second { return }
+        if clusterVersion < .second || isPlanted("swapLeavesHandovers") { return }
         rewriteHandovers { place, record in
             let other: Int
             switch Int(record.view[place]) {

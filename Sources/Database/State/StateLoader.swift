@@ -382,7 +382,7 @@ package final class StateLoader {
             Unmanaged.passUnretained(value).release()
         }
         keyspace.accountMoved(entry)
-        if head.type == .hash && head.form & StateForm.fieldDeadlines != 0 {
+        if head.type == .hash && head.form & StateForm.fieldDeadlines != 0 && !isPlanted("loadedFieldsStay") {
             keyspace.fieldDeadlinesChanged(entry)
             keyspace.open.close()
         }

@@ -103,7 +103,8 @@ extension Execution {
         if let text = key.text { return key.name.withView { self.text(at: $0) } == text }
         if !key.wasAlive { return true }
         return key.name.withView { name in
-            guard let entry = keyspaces[key.database].find(name), isAlive(entry) else { return false }
+            guard let entry = keyspaces[key.database].find(name), isAlive(entry) || isPlanted("watchOutlivesDeadline")
+            else { return false }
             return key.fields < 0 || visibleFields(entry) == key.fields
         }
     }

@@ -54,7 +54,7 @@ extension Node {
     func answerLogins(_ ids: [ConnectionID], isConfirmed: Bool) {
         for id in ids {
             guard let connection = clients[id.rawValue], let asked = connection.login.asked.take(), isConfirmed else { continue }
-            connection.login.confirmed = asked
+            connection.login.confirmed = isPlanted("loginConfirmedForGood") ? UInt64.max : asked
             if connection.login.since < asked && !awaitsFirstUsers { settleLogin(connection) }
             if connection.login.isWaiting { resumable.append(id) }
             connection.login.isWaiting = false

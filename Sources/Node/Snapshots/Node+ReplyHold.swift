@@ -32,7 +32,7 @@ extension Node {
         for connection in heldOutput where clients[connection.rawValue] != nil && !isPlanted("heldRepliesStay") {
             effects.clientOutput.append(connection)
         }
-        for connection in heldCloses where clients[connection.rawValue] != nil {
+        for connection in heldCloses where clients[connection.rawValue] != nil && !isPlanted("heldClosesLost") {
             effects.closeClients.append((connection, afterOutput: true))
         }
         effects.answers += heldAnswers

@@ -64,7 +64,7 @@ extension Group {
         }
         let header = stateFileHeader(
             index: record.appliedIndex, term: record.appliedTerm, time: record.time,
-            configuration: raft.configuration(at: record.appliedIndex))
+            configuration: raft.configuration(at: isPlanted("fileWithOpenChange") ? raft.lastIndex : record.appliedIndex))
         let writer = StateFileWriter(
             name: StateFileFormat.fileName(group: id, index: record.appliedIndex), header: header,
             chunkBytes: node.options.stateFiles.chunkBytes)

@@ -68,7 +68,7 @@ extension Group {
         if !isPlanted("installWithoutAudience") { machine.execution.deliveries.audience = (node.id, node.incarnation) }
         machine.execution.deliveries.showsCalls = !node.monitors.isEmpty
         // What has changed meanwhile was not seen here.
-        machine.tellsOfChanges = old.tellsOfChanges
+        if !isPlanted("installStopsTracking") { machine.tellsOfChanges = old.tellsOfChanges }
         if !isPlanted("installKeepsCaches") { node.invalidateAll() }
         old.abandon()
         files.retired.append(old)
@@ -76,7 +76,7 @@ extension Group {
         while let oldest = proposedAt.first, oldest.index <= machine.appliedIndex { _ = proposedAt.popFirst() }
         closeUnknown()
         node.followUsers()
-        node.sendMissed(after: old.changes)
+        node.sendMissed(after: isPlanted("installSkipsMissed") ? machine.changes : old.changes)
         noteOwnProgress()
     }
 

@@ -93,6 +93,7 @@ extension Group {
         if let fetching = files.fetching {
             // Any node's file will do, as long as it covers enough and its node can be reached.
             let isEnough = (fetching.coveredIndex ?? fetching.index) >= install.index
+            if isPlanted("fetchFromGoneLeader"), isEnough { return }
             if isEnough && (fetching.isWhole || fetching.from == install.from || node.openLink(to: fetching.from) != nil) {
                 return
             }
