@@ -80,7 +80,10 @@ package enum WorkerProcess {
         // The backtracer would add minutes to a process that stops itself.
         // Simulated disks come and go by the megabyte: given back to the system each time, their pages take a twentieth of all time (mallopt(3)).
         // Small blocks come and go by the hundred, and the quick lists hold seven.
-        let settings = ["SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(64 << 20)", "MALLOC_MMAP_THRESHOLD_=\(4 << 20)", "GLIBC_TUNABLES=glibc.malloc.tcache_count=512"]
+        let settings = [
+            "SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(64 << 20)", "MALLOC_MMAP_THRESHOLD_=\(4 << 20)",
+            "GLIBC_TUNABLES=glibc.malloc.tcache_count=512",
+        ]
         var environment: [UnsafeMutablePointer<CChar>?] = ([variable] + settings).map { strdup($0) } + [nil]
         var process: pid_t = 0
         let result = posix_spawn(&process, "/proc/self/exe", &actions, nil, &arguments, &environment)

@@ -63,6 +63,8 @@ struct Request {
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         options.variant = variant
+        // The log of a real cluster has orders to scripts for stretches of this length.
+        if cut != nil { options.scriptStretch = NodeOptions.usualScriptStretch }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
         return options
     }

@@ -120,6 +120,8 @@ extension Simulation {
         var next = RunOptions(seed: continuationRandom.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
         next.registerCount = options.registerCount
         next.collections = options.collections
+        // Its log has orders to scripts for stretches of this length.
+        next.scriptStretch = options.scriptStretch
         next.clientCount = 3
         next.generatorCount = 1
         next.takesSnapshots = false

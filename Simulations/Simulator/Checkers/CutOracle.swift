@@ -20,6 +20,8 @@ struct CutOracle {
         var receivedAt = 0
         /// The sender's vector clock at the sending, until it is received.
         var clock: [Int]
+        /// The sender's `runs` at the sending.
+        let runs: [UInt64]
     }
 
     /// One direction of one link, from its opening at the sender.
@@ -54,6 +56,8 @@ struct CutOracle {
     private let count: Int
     /// By machine.
     private var clocks: [[Int]]
+    /// By machine: the newest run of each node that its present run depends on, along any path.
+    private(set) var runs: [[UInt64]]
     /// In the order of their opening; and by link and sending side.
     private var channels: [Channel] = []
     private var open: [UInt64: Channel] = [:]
@@ -78,13 +82,17 @@ struct CutOracle {
         self.count = count
         clocks = Array(repeating: Array(repeating: 0, count: count), count: count)
         opened = Array(repeating: Array(repeating: 0, count: count), count: count)
+        runs = opened
         departures = Array(repeating: [], count: count)
     }
 
     // MARK: what happens
 
     /// The machine's node begins a new run: what it numbers begins anew. What it knew may be on its disk.
-    mutating func starts(_ machine: Int) { opened[machine] = Array(repeating: 0, count: count) }
+    mutating func starts(_ machine: Int, run: UInt64) {
+        opened[machine] = Array(repeating: 0, count: count)
+        runs[machine] = (0..<count).map { $0 == machine ? run : 0 }
+    }
 
     mutating func opens(_ machine: Int, to other: Int, incarnation: UInt64, link: Int, side: Int) {
         opened[machine][other] += 1
@@ -98,7 +106,8 @@ struct CutOracle {
             throw Violation(.cut, "node \(machine + 1) sends on link \(link), which is not open")
         }
         clocks[machine][machine] += 1
-        channel.frames.append(Frame(checksum: checksum, sentAt: clocks[machine][machine], clock: clocks[machine]))
+        channel.frames.append(
+            Frame(checksum: checksum, sentAt: clocks[machine][machine], clock: clocks[machine], runs: runs[machine]))
     }
 
     /// `side` is the sender's.
@@ -111,6 +120,9 @@ struct CutOracle {
         let place = channel.received
         for index in 0..<count { clocks[machine][index] = max(clocks[machine][index], channel.frames[place].clock[index]) }
         clocks[machine][machine] += 1
+        for (index, run) in channel.frames[place].runs.enumerated() where index != machine && run > runs[machine][index] {
+            runs[machine][index] = run
+        }
         channel.frames[place].receivedAt = clocks[machine][machine]
         channel.frames[place].clock = []
         channel.received += 1

@@ -46,6 +46,10 @@ final class Client {
         case streamed(StreamStep)
         /// A command of the warden or a guest.
         case user(UserStep)
+        /// A command of a juggler.
+        case juggling(JugglingStep)
+        /// Behind QUIT: no reply, but the end of the connection.
+        case end
         /// KV.SNAPSHOT TAKE: an id, or that too many are open.
         case snapshot
         /// A command of a scenario, which shows the answer.
@@ -78,6 +82,8 @@ final class Client {
         /// Makes users and shuts them out, as which the next ones log in.
         case warden
         case guest
+        /// Uses several features together.
+        case juggler
         /// Hands leadership on when told.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.
@@ -121,6 +127,8 @@ final class Client {
     var bank = BankState()
     /// What it knows of its counter.
     var stream = StreamState()
+    /// It has seen the key that it watches.
+    var holdsLease = false
     /// Who it is logged in as.
     var visit = Visit()
     /// What it listens to, by channel, and when it asked to leave last.

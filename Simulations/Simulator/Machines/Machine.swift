@@ -95,6 +95,8 @@ final class Machine {
     /// It came back with less than it had, and has not been given back yet what was committed by then.
     var hasForgotten = false
     var forgotThrough = LogIndex.zero
+    /// Its node is returning, or may be at its next start. A new one that came late is, too, without having lost anything.
+    var lacksVote = false
     var hasLostTail = false
     /// Parts of snapshots went with it.
     var hasLostFiles = false

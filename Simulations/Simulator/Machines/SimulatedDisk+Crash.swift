@@ -31,6 +31,27 @@ extension SimulatedDisk {
         forgetPending()
     }
 
+    /// The process ends between a write and its sync. The next one reads the bytes, and no later sync saves them, as after one that has failed.
+    /// To be called before `crash`.
+    func leaveWriteInCache() {
+        guard case .write(let name, let offset, let block) = ordered.first?.operation.action, let file = files[name] else {
+            return
+        }
+        let view = block.buffer.view
+        for first in stride(from: offset, to: offset + view.count, by: SimulatedDisk.blockBytes) {
+            unsynced.append((file, first, Array(file.bytes[first..<first + SimulatedDisk.blockBytes])))
+        }
+        file.write(view, from: 0, count: view.count, at: offset)
+        ordered.removeAll()
+    }
+
+    /// The power goes, and the page cache with it. To be called before `crash`.
+    func dropCache() {
+        while let (file, offset, durable) = unsynced.popLast() {
+            durable.withView { file.write($0, from: 0, count: $0.count, at: offset) }
+        }
+    }
+
     private func tear(_ pending: Pending, mode: CrashMode) throws(Violation) {
         let outcome = mode == .lost ? 0 : mode == .sectors ? 2 : random.index(below: 3)
         if outcome == 0 { return }

@@ -15,6 +15,8 @@ package final class SimulatedDisk {
         /// One operation in so many takes `stallFactor` times as long; 0 for never.
         package var stallsOneIn: UInt64 = 0
         package var stallFactor: UInt64 = 30
+        /// One read in so many takes up to 400 ms, and all else overtakes it; 0 for none.
+        var lateReadsOneIn: UInt64 = 0
 
         package init(
             write: ClosedRange<Nanoseconds>, create: ClosedRange<Nanoseconds>, read: ClosedRange<Nanoseconds>
@@ -82,6 +84,8 @@ package final class SimulatedDisk {
     private var orderedUntil = Instant(nanoseconds: 0)
     /// The last writes that completed, the newest last (see `rot`).
     var completedWrites: [(file: SimulatedFile, offset: Int, count: Int)] = []
+    /// Blocks whose content is in the page cache alone, and what the disk has there; the newest last.
+    var unsynced: [(file: SimulatedFile, offset: Int, durable: [UInt8])] = []
 
     package init(speed: Speed, random: RandomGenerator) {
         self.speed = speed
@@ -108,7 +112,8 @@ package final class SimulatedDisk {
             return start(operation, beside: speed.create, at: now)
         case .read(let name, let offset, let count):
             try demandBlocks(name: name, offset: offset, count: count)
-            return start(operation, beside: speed.read, at: now)
+            let isLate = speed.lateReadsOneIn > 0 && random.chance(1, in: speed.lateReadsOneIn)
+            return start(operation, beside: speed.read, at: isLate ? now + .milliseconds(random.next(below: 400)) : now)
         case .write(_, let offset, let block):
             let view = block.buffer.view
             try demandAligned(view, offset: offset)
@@ -229,6 +234,7 @@ package final class SimulatedDisk {
             try demand(CRC64.checksum(view) == pending.digest, "a block is left alone while it is written to \(name)")
             guard let file = files[name] else { throw missing(name) }
             file.write(view, from: 0, count: view.count, at: offset)
+            unsynced.removeAll { $0.file === file && (offset..<offset + view.count).contains($0.offset) }
             remember((file, offset, view.count))
             promises?.written(view)
             trace.add(pending.digest)

@@ -1,7 +1,6 @@
 import Base
 
-/// The bytes of one file on a simulated disk: what would be there after a power loss, nothing else (there is no cache to
-/// lose: a write is in this file only once it is durable).
+/// The bytes of one file on a simulated disk: what would be there after a power loss, but for `SimulatedDisk.unsynced`.
 final class SimulatedFile {
     private(set) var bytes: [UInt8]
 

@@ -27,6 +27,8 @@ enum Event: Sendable {
     case ambush
     /// Looks whether a bare majority has its leader.
     case calm
+    /// A stranded leader goes into exile.
+    case banish
     /// A partition ends, if it is still this one.
     case heal(partition: UInt64)
     /// A disk or the network is as fast as usual again.

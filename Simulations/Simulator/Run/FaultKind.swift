@@ -52,15 +52,17 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case crashBetweenEffects, crashAtDiskOperation
     /// The links of the next node that reads its disk break soon after: it may be helping another one to catch up.
     case resetAtRead
-    /// An operator hands leadership on several times in a row.
+    /// An operator hands leadership on several times in a row; or away and back, while a third node lags.
     case relayLeadership
     /// The power goes in the middle of a long write, and only some of its sectors reach the disk.
     case tearWrite
     /// The leader is cut off with a burst of writes, or with the next change of the members: its log grows longer than the one that counts.
     case strandLeader
+    /// The leader is stranded, goes down, and is needed again when the members have changed several times.
+    case exileLeader
     /// The next candidate is cut off before anybody hears of its term.
     case strandCandidate
-    /// A minority goes down and stays so, and all else heals: the others have to agree on a leader (`Simulation+Calm`).
+    /// A minority goes down and stays so, and all else heals: the others have to agree on a leader, and catch up with it (`Simulation+Calm`).
     case bareMajority
 
     /// What harsh runs add (`Simulation+Harshness`).
@@ -72,5 +74,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// Machines that come back with less than they had (`Simulation+Losses`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
     /// What every run may have.
-    static let usual = allCases.filter { !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers }
+    static let usual = allCases.filter {
+        !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader
+    }
 }

@@ -19,19 +19,36 @@ extension RunOptions {
         var company = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
         guestCount = company.chance(1, in: 5) ? 3 : 0
         wrapsDrawn = company.chance(1, in: 4)
+        jugglerCount = company.chance(1, in: 6) ? 3 : 0
+        clientsQuit = company.chance(1, in: 3)
+        cachesWrites = company.chance(1, in: 2)
+        rushesChanges = changesMembers && company.chance(1, in: 2)
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawStorm(&random)
+            absentAfter = .milliseconds(company.choice(of: [50, 200]))
+            // Here nodes are passed over and install states, under connections that last.
+            if company.chance(1, in: 4) {
+                drawCrowd(company.choice(of: [.workers, [.listeners, .keepers]]))
+                (absentAfter, readingKeeperCount) = (.milliseconds(50), 4)
+            }
             // Its timeouts are a quarter as long.
             if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
         }
+        disk.lateReadsOneIn = company.choice(of: [0, 0, 40])
         var kinds = FaultKind.harsh
         random.permute(&kinds)
         let weight = max(1, faultWeights.reduce(0) { $0 + $1.weight } / 4)
         faultWeights += kinds.prefix(3 + random.index(below: 4)).map { ($0, weight) }
+        if changesMembers {
+            faultWeights += [(.bareMajority, weight), (company.choice(of: [.bareMajority, .strandLeader]), weight)]
+        }
+        if stateFiles.logBytesMin <= 1 << 16, company.chance(1, in: 3) { faultWeights.append((.bareMajority, weight)) }
+        let isSparse = company.chance(1, in: changesMembers ? 3 : 12)
+        if isSparse { drawSparse(&company) }
         // Logs that differ, where logs are shortest.
         if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.strandLeader, 4 * weight)) }
-        if degree >= 2, stateFiles.tailBytes == 0, faultWeights.contains(where: { $0.kind == .strandLeader }) {
+        if isSparse || degree >= 2 && stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .strandLeader }) {
             // A burst becomes many entries, and no limit holds it back.
             let usual = NodeLimits()
             (limits.batchBytesMax, limits.entryBytesMax) = (64, 64)
@@ -41,6 +58,16 @@ extension RunOptions {
             // One by one, with a new segment for every third, hundreds of them take a slow disk longer than a run may stand still.
             raft.appendBytesMax = max(raft.appendBytesMax, 4096)
         }
+    }
+
+    /// Hardly any work: what is stuck is not set going by the next command, and logs differ by more than they grow.
+    private mutating func drawSparse(_ random: inout RandomGenerator) {
+        (streamerCount, expiryClientCount, guestCount, jugglerCount, scans) = (0, 0, 0, 0, false)
+        (producerCount, consumerCount, bankerCount, listenerCount, keeperCount) = (0, 0, 0, 0, 0)
+        (clientCount, thinkTime) = (8, .milliseconds(random.choice(of: [250, 500])))
+        if !changesMembers { return }
+        faultWeights = [(.changeMembers, 6), (.exileLeader, 3), (.bareMajority, 1), (random.choice(of: faultWeights).kind, 1)]
+        faultInterval = .milliseconds(60)
     }
 
     /// Short timeouts and a few kinds of short faults: dozens of leaders, logs that differ, and nodes that fall behind the log.

@@ -86,6 +86,14 @@ package struct RunOptions: Sendable {
     var guestCount = 0
     /// Commands of all families also stand in transactions and scripts.
     var wrapsDrawn = false
+    /// Clients that use several features together.
+    var jugglerCount = 0
+    /// Workers send QUIT now and then, and wait for the end of their connection.
+    var clientsQuit = false
+    /// The last write of a process may stay in the page cache, until the power goes.
+    var cachesWrites = false
+    /// New leaders are asked for a change of the members at once.
+    var rushesChanges = false
     /// Clients mostly connect to the leader, as those do that know Sentinel.
     var seeksLeader = false
     /// Clients ask how long keys still live.
@@ -101,7 +109,7 @@ package struct RunOptions: Sendable {
     /// Instructions that a script goes on for in one turn.
     package var scriptSlice = NodeOptions.usualScriptSlice
     /// Instructions after which it waits for an order.
-    package var scriptStretch: Int { scriptSlice * 5 }
+    package var scriptStretch = NodeOptions.usualScriptStretch
     /// When the clients of a silent node are passed over.
     package var absentAfter = Nanoseconds.milliseconds(2_000)
     /// How long a client waits for a reply before it gives the connection up; some never do.
@@ -236,6 +244,7 @@ package struct RunOptions: Sendable {
         // A generator of its own.
         var scripting = RandomGenerator(seed: seed ^ 0x7363_7269_7074)
         scriptSlice = planted == .readWithinScript ? 50 : scripting.choice(of: [50, 50, 1_000, 100_000])
+        scriptStretch = scriptSlice * 5
         if random.chance(2, in: 3) || planted?.needsStateFiles == true { stateFiles = RunOptions.drawStateFiles(&random) }
         stateFiles.faults = planted?.stateFileFaults ?? []
         asksForSaves = random.chance(1, in: 4)
@@ -291,7 +300,7 @@ package struct RunOptions: Sendable {
     }
 
     /// Clients that wait for data, move amounts or listen.
-    private mutating func drawCrowd(_ needed: Crowd) {
+    mutating func drawCrowd(_ needed: Crowd) {
         var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
         if random.chance(1, in: 2) || needed.contains(.workers) {
             producerCount = random.choice(of: [1, 2])

@@ -1,25 +1,55 @@
 import Base
 import Consensus
+import Node
 
 /// A time in which a minority is down and nothing else fails.
 struct Calm {
     var absent: [Int]
+    /// When it began, or the node that is furthest behind last got on; and how far that one is.
     var since: Instant
+    var applied = LogIndex.zero
 }
 
 /// A majority is enough, in whatever state the faults have left it. When all heals at the end of a run, a node that comes back may hide that the others were stuck.
 extension Simulation {
-    func beginCalm() throws(Violation) {
-        guard machines.count >= 3, !options.changesMembers, beginning == nil,
-            machines.allSatisfy({ $0.hasLog && !$0.hasForgotten && !$0.isSpoiled })
+    /// Begins a calm that has waited for a change of the members or a state file to be on its way, or for the end of an exile.
+    func calmIfDue(_ raft: Raft) throws(Violation) {
+        if let (machine, until) = exile, statistics.memberChanges >= until {
+            exile = nil
+            scheduleRestart(machine, after: Nanoseconds(0))
+            return try beginCalm(needing: machine)
+        }
+        if calmLurks, isHalfDone(raft) { try beginCalm(among: raft.configuration) }
+    }
+
+    /// Draws whether this is the moment: a leader sends a state file, or a follower has a change that another voter lacks.
+    private func isHalfDone(_ raft: Raft) -> Bool {
+        if raft.role == .leader {
+            return raft.peers.contains { $0.state == .stateFile && $0.recentActive } && faultRandom.chance(1, in: 4)
+        }
+        guard raft.isChanging else { return false }
+        let voters = raft.configuration.voters
+        let unaware = machines.compactMap(\.node).filter { voters.contains($0.id) && $0.raft.configuration.voters != voters }
+        // Above all where the change is about the one that lacks it.
+        return unaware.contains { !$0.raft.configuration.voters.contains($0.id) || faultRandom.chance(1, in: 8) }
+    }
+
+    /// - Parameters:
+    ///   - configuration: whose voters are counted; by default the committed one.
+    ///   - needed: it stays, and the oldest of the others go.
+    func beginCalm(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
+        calmLurks = false
+        let voters = machines.filter { (configuration ?? membership.configuration).voters.contains($0.id) }
+        guard voters.count >= 3, beginning == nil, voters.allSatisfy({ $0.hasLog && !$0.hasForgotten && !$0.isSpoiled })
         else { return }
         // Mostly the one that leads; where it stays, all have to find back to it.
-        var order = Array(machines.indices)
+        var order = voters.map(\.index)
         faultRandom.permute(&order)
         if let leader = leader(), let place = order.firstIndex(of: leader.index) {
             order.swapAt(faultRandom.chance(2, in: 3) ? 0 : order.count - 1, place)
         }
-        let absent = Array(order.prefix((machines.count - 1) / 2))
+        if let needed { order = order.sorted().filter { $0 != needed.index } }
+        let absent = Array(order.prefix((voters.count - 1) / 2))
         for index in absent { try crash(machines[index], mode: .any, losesPower: true) }
         calm = Calm(absent: absent, since: time)
         (crashesAtNextReply, networkSlowness) = (0, 1)
@@ -34,24 +64,41 @@ extension Simulation {
     }
 
     func continueCalm() throws(Violation) {
-        guard let calm else { return check(false, "a calm is looked after while it lasts") }
-        let present = machines.filter { !calm.absent.contains($0.index) }
-        for machine in present where !machine.isUp { try start(machine) }
-        let isOverdue = time - calm.since > options.stallBound
-        // A node that has yet to get its vote back is no part of a majority; nor is a new one that has never met those that are away (docs/internals/standing.md).
-        let isShort = present.contains { machine in
-            guard let raft = machine.node?.raft else { return machine.refusal != nil }
-            return raft.isReturning || isOverdue && raft.awaitsAllMembers
+        guard var calm else { return check(false, "a calm is looked after while it lasts") }
+        for machine in machines where !calm.absent.contains(machine.index) && !machine.isUp && !machine.isGone {
+            try start(machine)
         }
-        if isShort || leader().map({ leader in present.allSatisfy { $0.node?.raft.leader == leader.id } }) == true {
+        let present = machines.filter { $0.isUp && !wasRemoved($0) }
+        let least = present.map(\.seen.appliedIndex).min() ?? .zero
+        if least > calm.applied { (calm.applied, calm.since) = (least, time) }
+        self.calm = calm
+        let isOverdue = time - calm.since > options.stallBound
+        if !canElect(present, isOverdue: isOverdue) || isServed(present) {
             self.calm = nil
             for index in calm.absent { scheduleRestart(machines[index], after: faultSpan()) }
         } else if isOverdue {
             throw Violation(
                 .liveness,
-                "nodes \(present.map(\.id)) are a majority, have been well since \(seconds(calm.since)), and agree on no leader")
+                "nodes \(present.map(\.id)) are a majority and well, and not all have got on since \(seconds(calm.since))")
         } else {
             queue.schedule(.calm, at: time + .milliseconds(10))
         }
+    }
+
+    /// Whether Raft's rules let one of them win: a majority of the voters that its log names is there, with logs that are not ahead of it.
+    private func canElect(_ present: [Machine], isOverdue: Bool) -> Bool {
+        // A node that has yet to get its vote back is no part of a majority; nor is a new one that has never met those that are away (docs/internals/standing.md).
+        let able = present.compactMap(\.node).filter { !$0.raft.isReturning && !(isOverdue && $0.raft.awaitsAllMembers) }
+        return able.contains { candidate in
+            let own = candidate.raft
+            let votes = able.filter { ($0.raft.lastTerm, $0.raft.lastIndex) <= (own.lastTerm, own.lastIndex) }.map(\.id)
+            return own.configuration.voters.contains(candidate.id) && isMajority(of: own.configuration, votes.contains)
+        }
+    }
+
+    /// Whether all follow one leader, and have applied an entry of its term.
+    private func isServed(_ present: [Machine]) -> Bool {
+        guard let leader = leader(), let first = leader.node?.raft.termStart else { return false }
+        return present.allSatisfy { $0.node?.raft.leader == leader.id && $0.seen.appliedIndex >= first }
     }
 }

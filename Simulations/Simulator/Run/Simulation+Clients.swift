@@ -16,6 +16,7 @@ extension Simulation {
         buildKeepers()
         buildStreamers()
         buildGuests()
+        buildJugglers()
     }
 
     @discardableResult
@@ -120,6 +121,7 @@ extension Simulation {
         loseListening(client)
         client.kept.values.removeAll()
         client.visit = Visit()
+        client.holdsLease = false
         client.link = nil
         client.epoch += 1
     }
@@ -143,6 +145,7 @@ extension Simulation {
         case .streamer: sendStream(client) { send($0, $1, client, buffer) }
         case .warden: sendUsers(client) { send($0, $1, client, buffer) }
         case .guest: sendVisit(client) { send($0, $1, client, buffer) }
+        case .juggler: sendJuggling(client) { send($0, $1, client, buffer) }
         case .operator: sendTransfer(client, buffer)
         case .auditor: sendAudit(client, buffer)
         case .snapshots: sendSnapshots(client) { send($0, .snapshot, client, buffer) }
@@ -156,7 +159,12 @@ extension Simulation {
         transmit(buffer.view.array, on: link, from: 0)
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
-        if let patience = client.patience {
+        if case .juggler = client.role, client.random.chance(1, in: 8) {
+            // It goes in the middle of what it has sent.
+            schedule(
+                client,
+                after: client.random.exponential(mean: Nanoseconds(link.delay.rawValue + options.disk.write.upperBound.rawValue)))
+        } else if let patience = client.patience {
             schedule(client, after: client.random.duration(in: patience))
         }
     }
@@ -175,6 +183,7 @@ extension Simulation {
         if case .generator = client.role { send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, client, buffer) }
         switch client.role {
         case .scanner: send("SELECT \(Simulation.scannedDatabase)", .setup, client, buffer)
+        case .juggler: send("SELECT \(Simulation.juggledDatabase)", .setup, client, buffer)
         case .producer, .banker, .publisher, .streamer: send("SELECT \(Simulation.sharedDatabase)", .setup, client, buffer)
         case .consumer:
             send("SELECT \(Simulation.sharedDatabase)", .setup, client, buffer)
@@ -219,6 +228,11 @@ extension Simulation {
             if options.planted == .executeTwice, case .increment = command, keys.uses[key] == .counter, sabotageNow() {
                 send(command.words(key: keys.name(key)), .planted, client, buffer)
             }
+        }
+        if options.clientsQuit, phase == .safety, client.random.chance(1, in: 12) {
+            client.link?.mayBeClosed = true
+            send("QUIT", .setup, client, buffer)
+            client.waiting.append(.end)
         }
     }
 
@@ -289,7 +303,9 @@ extension Simulation {
             change = []
             return
         }
-        if client.random.chance(1, in: 2) {
+        if let heir = heirs.popLast() {
+            send(["KV.TRANSFER-LEADER", "\(heir)"], .any, client, buffer)
+        } else if client.random.chance(1, in: 2) {
             send(["KV.TRANSFER-LEADER"], .any, client, buffer)
         } else {
             send(["KV.TRANSFER-LEADER", "\(client.random.choice(of: machines).id)"], .any, client, buffer)

@@ -77,15 +77,14 @@ extension Simulation {
         case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
         case .strandLeader:
             if options.changesMembers { strandsAtChange = true } else if let machine = leader() { strand(machine) }
+        case .exileLeader: exileLeader()
         case .strandCandidate:
             strandsCandidate = true
             askForTransfer()
-        case .bareMajority: try beginCalm()
+        case .bareMajority: if faultRandom.chance(2, in: 3) { calmLurks = true } else { try beginCalm() }
         case .tearWrite: faultRandom.choice(of: machines).trap = .longWrite
         case .transferLeadership: askForTransfer()
-        case .relayLeadership:
-            transfersLeft = 1 + faultRandom.index(below: 5)
-            askForTransfer()
+        case .relayLeadership: relayLeadership()
         case .slowReader:
             let client = faultRandom.choice(of: clients)
             // What a client has not read when it goes is not sent again, though it comes back under its name.
@@ -95,8 +94,10 @@ extension Simulation {
         }
     }
 
-    private func askForTransfer() {
+    /// - Parameter atOnce: the operator does not wait for the reply to what it asked before.
+    func askForTransfer(atOnce: Bool = false) {
         guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
+        if atOnce { hangUp(client) }
         if client.link == nil && !client.isConnecting { connect(client, to: (leader() ?? anyUp())?.index) }
     }
 
@@ -171,9 +172,10 @@ extension Simulation {
     /// A node has begun to lead.
     func noticeLeader(_ machine: Machine) {
         statistics.elections += 1
+        rushChange(at: machine)
         if transfersLeft > 0, maySpring {
             transfersLeft -= 1
-            askForTransfer()
+            askForTransfer(atOnce: true)
         }
         guard phase == .safety, let hunt else { return }
         if hunt.until < time {

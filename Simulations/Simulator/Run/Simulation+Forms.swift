@@ -1,5 +1,6 @@
 import Base
 import Commands
+import Consensus
 import Database
 import Node
 import Storage
@@ -11,7 +12,7 @@ extension Simulation {
         let written = node.stateFilesWritten
         if written == stateFilesSeen[machine.index] { return }
         stateFilesSeen[machine.index] = written
-        if written % 8 == 1 { try readStateFile(of: machine) }
+        if written % (options.changesMembers ? 2 : 8) == 1 { try readStateFile(of: machine) }
     }
 
     /// Reads a node's newest state file from its disk, as its next start would: it must be whole, and the state after its entry.
@@ -23,13 +24,18 @@ extension Simulation {
         var loader = StateFileLoader(
             file: name.text, clusterID: machine.identity.clusterID, nodeID: machine.id, commands: .standard)
         let state: StateMachine
+        let header: StateFileHeader
         do {
             let bytes = ByteBuffer()
             try machine.disk.read(name, offset: 0, count: try machine.disk.size(of: name), into: bytes)
             try loader.load(bytes.view)
-            state = try loader.finish().machine
+            (header, state, _) = try loader.finish()
         } catch {
             throw Violation(.recovery, "node \(machine.id) has a state file that can't be loaded: \(error)")
+        }
+        // Before the first change a node goes by the members of its start.
+        if let known = membership.applied[state.appliedIndex], known.newestID != NodeID(0), known != header.configuration {
+            throw Violation(.vote, "node \(machine.id) has a state file with other members than entry \(state.appliedIndex) had")
         }
         let digest = state.digest()
         try digests.applied(machine.id, through: state.appliedIndex, digest: digest.high ^ digest.low)

@@ -98,20 +98,59 @@ extension Simulation {
     func strand(_ machine: Machine) {
         (strandsAtChange, strandsCandidate) = (false, false)
         separate([machine.index])
-        queue.schedule(
-            .heal(partition: partition), at: time + options.raft.electionTimeoutMax + Nanoseconds(faultSpan().rawValue * 2))
-        for client in clients {
-            guard case .worker = client.role, let link = client.link, link.machines[1] == machine.index else { continue }
-            let (burst, words) = (ByteBuffer(), [Array("DEL".utf8), [UInt8](repeating: UInt8(ascii: "-"), count: 60)])
-            // Where commands go in pieces or a few at a time, a long one would take the whole run.
-            for _ in 0..<1 + faultRandom.index(below: options.limits.entryBytesMax <= 64 ? 150 : 10) {
-                appendRequest(words, to: burst)
-                client.waiting.append(.any)
+        if options.changesMembers, faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
+            // Who has no vote is no help to it.
+            for other in machines where !voters.contains(other.id) {
+                (blocked[machine.index][other.index], blocked[other.index][machine.index]) = (false, false)
             }
-            // Its timer was for the next batch, and would be taken for the end of its patience.
-            client.epoch += 1
-            return transmit(burst.view.array, on: link, from: 0)
+            rescheduleArrivals()
         }
+        let end = time + options.raft.electionTimeoutMax + Nanoseconds(faultSpan().rawValue * 2)
+        queue.schedule(.heal(partition: partition), at: end)
+        if exile == nil, faultRandom.chance(1, in: 4) {
+            // It still writes what it took alone when it hears of the others again.
+            machine.disk.stall = .milliseconds(3_000)
+            queue.schedule(.diskRecovers(machine: machine.index), at: end + options.raft.electionTimeoutMax)
+        }
+        guard let client = workers(at: machine).first else { return }
+        // Where commands go in pieces or a few at a time, a long one would take the whole run.
+        let count = 1 + faultRandom.index(below: options.limits.entryBytesMax <= 64 ? 150 : 10)
+        interject(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
+    }
+
+    /// Who lags while leadership goes away and comes back sees the same leader in another term, and answers what is long past.
+    func relayLeadership() {
+        var others = machines.filter { $0.isUp && $0 !== leader() }
+        faultRandom.permute(&others)
+        (transfersLeft, heirs) = (1 + faultRandom.index(below: 5), [])
+        if let leader = leader(), others.count >= 2, faultRandom.chance(2, in: 3) {
+            (transfersLeft, heirs) = (1, [leader.id, others[0].id])
+            let lag = faultRandom.duration(in: .milliseconds(5)...options.raft.electionTimeoutMin)
+            if faultRandom.chance(1, in: 2) {
+                others[1].pausedUntil = max(others[1].pausedUntil, time + lag)
+            } else {
+                others[1].slowLink = (leader.index, lag, min(time + lag, endOfSafety))
+            }
+        }
+        askForTransfer()
+    }
+
+    /// The workers that are connected to a node.
+    func workers(at machine: Machine) -> [Client] {
+        clients.filter { if case .worker = $0.role { $0.link?.machines[1] == machine.index } else { false } }
+    }
+
+    /// Has a client send commands out of its turn, whatever the replies.
+    func interject(_ commands: [[String]], _ client: Client) {
+        guard let link = client.link else { return }
+        let bytes = ByteBuffer()
+        for words in commands {
+            appendRequest(words.map { Array($0.utf8) }, to: bytes)
+            client.waiting.append(.any)
+        }
+        // Its timer was for the next batch, and would be taken for the end of its patience.
+        client.epoch += 1
+        transmit(bytes.view.array, on: link, from: 0)
     }
 
     /// A node tells its operator of something: a fault that lurks may take that for its moment.

@@ -19,6 +19,12 @@ struct Inside {
     var starvingTurns = 0
     /// A deadline that has passed, and how many turns in a row have left it standing.
     var overdue = (deadline: Instant.never, turns: 0)
+    /// When it has last taken bytes of each machine, by its own clock; and since when it leads and may speak.
+    var heardAt = [Instant](repeating: Instant(nanoseconds: 0), count: 64)
+    var listensSince = Instant.never
+    var hasSpoken = false
+    /// It has no vote, and its disk says so.
+    var isReturning = false
 
     mutating func noteTurn(at instant: Instant, committed: LogIndex) {
         if commits.last?.index != committed { commits.append((instant, committed)) }
@@ -43,6 +49,9 @@ extension Simulation {
         machine.inside.durable = durable
         machine.furthest = (max(machine.furthest.term, raft.term), max(machine.furthest.commit, raft.commitIndex))
         if node.maySpeak { try judgePace(machine, raft) }
+        if node.maySpeak { machine.inside.hasSpoken = true }
+        machine.inside.isReturning = raft.isReturning && (node.maySpeak || machine.inside.isReturning)
+        try judgeIsolation(machine, node, raft)
         try judgeVote(machine, raft)
         if raft.role == .leader { try judgeLeader(machine, raft) }
         try judgeReads(machine, node)
@@ -56,7 +65,7 @@ extension Simulation {
     }
 
     /// Counted here, so that a mistake in `Configuration` does not hide itself.
-    private func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
+    func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
         configuration.voters.count(where: holds) * 2 > configuration.voters.count
     }
 
@@ -76,6 +85,22 @@ extension Simulation {
                 .driverContract,
                 "a deadline of consensus has passed at node \(machine.id), and turn after turn nothing comes of it")
         }
+    }
+
+    /// A leader that hears no majority gives up, so that its clients are told.
+    private func judgeIsolation(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        let now = machine.clock.now(at: time).instant
+        guard raft.role == .leader, machine.seen.ledTerm == raft.term, node.maySpeak else {
+            machine.inside.listensSince = .never
+            return
+        }
+        machine.inside.listensSince = min(machine.inside.listensSince, now)
+        let bound = Nanoseconds(options.raft.electionTimeoutMax.rawValue + 2 * options.raft.heartbeatInterval.rawValue)
+        guard now - machine.inside.listensSince > bound,
+            !isMajority(
+                of: raft.configuration, { $0 == machine.id || now - machine.inside.heardAt[Int($0.rawValue) - 1] <= bound })
+        else { return }
+        throw Violation(.liveness, "node \(machine.id) leads, and has heard no majority for \(bound.rawValue / 1_000_000) ms")
     }
 
     private func judgeVote(_ machine: Machine, _ raft: Raft) throws(Violation) {
@@ -146,6 +171,9 @@ extension Simulation {
     func judgeStart(_ machine: Machine) throws(Violation) {
         guard let raft = machine.node?.raft, let promises = machine.disk.promises else { return }
         let (written, durable) = (promises.hardState, machine.inside.durable)
+        if machine.inside.isReturning, !raft.isReturning, !machine.isSpoiled {
+            throw Violation(.vote, "node \(machine.id) had come back with less, and a restart gives it its vote again")
+        }
         promises.recovered(raft)
         machine.inside = Inside(hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.inside.campaigns)
         if machine.hasForgotten || machine.isSpoiled { return }

@@ -32,7 +32,7 @@ extension Simulation {
 
     /// Whether those that have lost something are a minority with this one.
     func mayLose(_ victim: Machine) -> Bool {
-        let others = machines.count { $0 !== victim && ($0.isSpoiled || $0.hasForgotten || $0.node?.raft.isReturning == true) }
+        let others = machines.count { $0 !== victim && ($0.isSpoiled || $0.hasForgotten || $0.lacksVote) }
         return others < (machines.count - 1) / 2
     }
 
@@ -41,15 +41,17 @@ extension Simulation {
         machine.hasForgotten = true
         machine.hasLostTail = false
         machine.hasLostFiles = true
+        machine.inside.isReturning = false
         machine.forgotThrough = committed.lastIndex
         machine.copy = nil
     }
 
     /// Notes who has its state back.
-    func noteRemembered(_ machine: Machine, _ node: Node) {
+    func noteRemembered(_ machine: Machine, _ node: Node, isReturning: Bool) {
         if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
+        if isReturning { machine.lacksVote = true } else if machine.lacksVote, node.isWholeOnDisk { machine.lacksVote = false }
         // Before it has met a leader it can't know what it forgot.
-        guard machine.hasForgotten, !node.raft.isReturning, node.isWholeOnDisk, node.raft.leader != nil,
+        guard machine.hasForgotten, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
             node.machine.appliedIndex >= machine.forgotThrough
         else { return }
         note("node \(machine.id) has its state back")

@@ -27,6 +27,7 @@ extension Simulation {
                 clusterID: machines[0].identity.clusterID, nodeID: NodeID(UInt32(index + 1)), salt: machineRandom.next())
         let disk = SimulatedDisk(speed: options.disk, random: randomness.generator(for: .disk, of: index))
         disk.losesFilesOneIn = phase == .safety ? options.filesLostOneIn : 0
+        if phase != .safety { disk.speed.lateReadsOneIn = 0 }
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
         disk.promises = DiskPromises(of: identity)
         if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
@@ -48,7 +49,9 @@ extension Simulation {
     private func nodeOptions(_ machine: Machine) -> NodeOptions {
         let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
         let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
-        var result = NodeOptions(id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard, release: machine.isUpgraded ? Simulation.nextRelease : Simulation.release)
+        var result = NodeOptions(
+            id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard,
+            release: machine.isUpgraded ? Simulation.nextRelease : Simulation.release)
         // Clocks that nobody has set are the right ones.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
@@ -114,7 +117,7 @@ extension Simulation {
                 entropy: machine.random.next(), into: &machine.effects)
             if options.takesSnapshots {
                 node.channelEvents = []
-                cuts.starts(machine.index)
+                cuts.starts(machine.index, run: node.incarnation.rawValue)
             }
             if let beginning, machine.run == 1 {
                 node.framesToSendFirst = beginning.frames.filter { $0.from == machine.id }.map { ($0.to, $0.type, $0.payload) }
@@ -164,6 +167,13 @@ extension Simulation {
         machine.run += 1
         machine.effects.removeAll()
         machine.inbox.removeAll()
+        if losesPower {
+            // What a run has read from the page cache, it has promised to nobody before it speaks.
+            if !machine.disk.unsynced.isEmpty, !machine.inside.hasSpoken { machine.inside.durable = (.zero, .zero) }
+            machine.disk.dropCache()
+        } else if options.cachesWrites, machine.random.chance(1, in: 2) {
+            machine.disk.leaveWriteInCache()
+        }
         try machine.disk.crash(mode)
         if options.planted == .forgetWrites { machine.disk.forgetWrites(8) }
         if options.planted == .unsyncedStateFiles && losesPower { machine.disk.tearStateFiles() }
@@ -292,6 +302,7 @@ extension Simulation {
     /// Hands bytes to the node, in one piece or in several.
     private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
         received(link, side: 1 - side, bytes.count)
+        if let peer = link.machines[1 - side] { machine.inside.heardAt[peer] = now.instant }
         trace.add(UInt64(link.number))
         bytes.withView { view in
             trace.add(view)

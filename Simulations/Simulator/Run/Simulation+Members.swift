@@ -9,6 +9,8 @@ struct Membership {
     var index = LogIndex.zero
     /// A term that the change was not committed after.
     var term = Term.zero
+    /// The members after each entry that a node was seen at.
+    var applied: [LogIndex: Configuration] = [:]
 }
 
 /// Machines that come and go while the rest goes on: an operator asks for it at random moments.
@@ -19,7 +21,8 @@ extension Simulation {
             let client = clients.first(where: { if case .operator = $0.role { true } else { false } }),
             client.link == nil && !client.isConnecting
         else { return }
-        let members = membership.configuration.members
+        let members = membership.configuration.members.filter { $0 != exile?.machine.id }
+        if members.isEmpty { return }
         let isRoom = machines.count < options.machinesMax && members.count < 7
         if isRoom && (members.count == 1 || faultRandom.chance(1, in: 2)) {
             change = [
@@ -32,6 +35,26 @@ extension Simulation {
         connect(client, to: (leader() ?? machines.first(where: \.isUp))?.index)
     }
 
+    /// Asks a new leader for a change before it has committed anything, through a connection that it has: a new one would wait for its login.
+    func rushChange(at machine: Machine) {
+        guard options.rushesChanges, maySpring, faultRandom.chance(1, in: 3) else { return }
+        let words = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: membership.configuration.members))"]
+        if let client = workers(at: machine).first(where: \.waiting.isEmpty) { interject([words], client) }
+    }
+
+    func exileLeader() {
+        guard exile == nil, membership.configuration.voters.count >= 3, let machine = leader(), !workers(at: machine).isEmpty
+        else { return }
+        exile = (machine, statistics.memberChanges + 3 + faultRandom.index(below: 3))
+        strand(machine)
+        queue.schedule(.banish, at: time + options.raft.electionTimeoutMin)
+    }
+
+    func banish() throws(Violation) {
+        guard maySpring, let machine = exile?.machine else { return }
+        try strike(machine, restartAfter: .milliseconds(3_000))
+    }
+
     /// Takes note of a change that a node takes for committed, and starts who is new.
     func observeMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
         guard options.changesMembers, raft.commitIndex > membership.index else { return }
@@ -41,6 +64,9 @@ extension Simulation {
         if certain.votersApart(from: membership.configuration) > 1 && options.planted == nil {
             // Between two looks there may be more than one change; a node that changes voters by two in one would be wrong.
             note("several changes of the members were committed at once")
+        }
+        if let back = certain.members.first(where: { id in machines.contains { $0.id == id && wasRemoved($0) } }) {
+            throw Violation(.vote, "node \(back) was removed, and its id is a member's again")
         }
         membership.configuration = certain
         membership.term = raft.term

@@ -54,14 +54,16 @@ extension Simulation {
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended {
             machine.seen.appliedIndex = node.machine.appliedIndex
             try observeState(machine, node)
+            if options.changesMembers { membership.applied[raft.appliedIndex] = raft.configuration(at: raft.appliedIndex) }
             try observeTime(machine, node)
             if isOpening { try openIfDecided(node) }
             try observeWaiting(machine, node)
         }
-        noteRemembered(machine, node)
+        noteRemembered(machine, node, isReturning: raft.isReturning)
         try noticeStateFile(machine, node)
         if strandsAtChange, maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) { strand(machine) }
         if strandsCandidate, maySpring, raft.role == .candidate { strand(machine) }
+        if maySpring { try calmIfDue(raft) }
         if plot != nil { try advancePlot(machine) }
     }
 

@@ -80,6 +80,7 @@ extension Simulation {
             recoverDisk(machine)
             machine.disk.capacity = .max
             machine.disk.losesFilesOneIn = 0
+            machine.disk.speed.lateReadsOneIn = 0
             machine.startsToFail = 0
             machine.pausedUntil = time
             // A loop that writes by itself goes on with its disk.

@@ -51,6 +51,7 @@ extension Simulation {
         case .setup:
             // CLIENT TRACKING needs a login, and that a leader (docs/internals/access.md).
             if case .keeper = client.role, isRefusal(reply) { return hangUp(client) }
+            if case .juggler = client.role, isRefusal(reply) { return hangUp(client) }
             if case .error = reply { throw Violation(.reply, "client \(client.index) is greeted with \(reply)") }
         case .expirySet(let number):
             if reply == .ok {
@@ -104,6 +105,8 @@ extension Simulation {
         case .kept(let step): try takeKept(step, reply, client)
         case .streamed(let step): try takeStreamed(step, reply, client)
         case .user(let step): try takeUser(step, reply, client)
+        case .juggling(let step): try takeJuggling(step, reply, client)
+        case .end: throw Violation(.reply, "client \(client.index) gets \(reply) behind the reply to QUIT")
         case .snapshot: try takeSnapshotReply(reply, client)
         case .scripted: client.heard.append(reply)
         case .any, .planted: break
@@ -175,7 +178,7 @@ extension Simulation {
             if client.random.chance(1, in: 12) { hangUp(client) }
             schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .listener, .warden: schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
-        case .consumer: schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
+        case .consumer, .juggler: schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .operator: hangUp(client)
         case .snapshots:
             // Mostly another node's turn.

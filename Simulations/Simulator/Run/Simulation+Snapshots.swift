@@ -8,7 +8,9 @@ import Storage
 extension Simulation {
     /// Tells the oracle what happened on a machine's channels in the turn that ends.
     func observeChannels(_ machine: Machine) throws(Violation) {
-        guard let node = machine.node, node.channelEvents?.isEmpty == false, var events = node.channelEvents.take() else { return }
+        guard let node = machine.node, node.channelEvents?.isEmpty == false, var events = node.channelEvents.take() else {
+            return
+        }
         defer {
             events.clear()
             node.channelEvents = events
@@ -38,6 +40,11 @@ extension Simulation {
                 try continueFrom(manifest)
             case .ended: break
             }
+        }
+        // A run has forgotten the snapshots before it: who depends on it unknowingly may record one of those.
+        for (other, run) in zip(machines, cuts.runs[machine.index])
+        where other !== machine && node.newestRun(of: other.id).rawValue < run {
+            throw Violation(.cut, "node \(machine.id) depends on run \(run) of node \(other.id), and has not heard of it")
         }
     }
 

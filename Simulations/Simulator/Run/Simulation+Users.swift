@@ -50,7 +50,9 @@ extension Simulation {
         if let pass = inUse.dropLast().first(where: { passes[$0].stage == .granted }) {
             passes[pass].stage = .revoking
             let (name, rule) = (userName(pass), passes[pass].revocation)
-            return send(rule == .deletion ? "ACL DELUSER \(name)" : "ACL SETUSER \(name) \(rule.rawValue)", .user(.change(pass, to: .revoked)))
+            return send(
+                rule == .deletion ? "ACL DELUSER \(name)" : "ACL SETUSER \(name) \(rule.rawValue)",
+                .user(.change(pass, to: .revoked)))
         }
         if inUse.count == Simulation.passesInUse { send("ACL DELUSER \(userName(inUse.lowerBound))", .any) }
         send("ACL SETUSER \(userName(passes.count)) on >secret ~* +@all", .user(.change(passes.count, to: .granted)))
@@ -73,7 +75,8 @@ extension Simulation {
         note("client \(client.index): \(step) → \(reply), at node \((client.link?.machines[1] ?? -1) + 1)")
         switch step {
         case .change(let pass, let stage):
-            if isRefusal(reply) || reply.isError("ERR unknown command") { return }
+            // A new cluster has users from the entry on that raises its version.
+            if isRefusal(reply) || stage == .granted && reply.isError("ERR this command can be used when all nodes") { return }
             if reply.isError { throw Violation(.reply, "a change of \(userName(pass)) is answered with \(reply)") }
             passes[pass].stage = stage
         case .login(let pass, let stage):
@@ -86,7 +89,8 @@ extension Simulation {
             guard !isRefusal(reply), let pass = client.visit.shown, let admitted = client.visit.admitted else { return }
             let rule = passes[pass].revocation
             if !reply.isError, admitted == .revoked || stage == .revoked && rule.reachesConnections {
-                throw Violation(.access, "\(userName(pass)) was shut out (\(rule)), and client \(client.index) reaches data as it")
+                throw Violation(
+                    .access, "\(userName(pass)) was shut out (\(rule)), and client \(client.index) reaches data as it")
             }
             if reply.isError, passes[pass].stage == .granted {
                 throw Violation(.access, "\(userName(pass)) has all rights, and client \(client.index) gets \(reply)")

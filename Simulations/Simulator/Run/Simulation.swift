@@ -48,6 +48,8 @@ package final class Simulation {
     var channels: ListeningRecord?
     /// The users that were made, in runs with guests.
     var passes: [Pass] = []
+    /// What jugglers have got under each id of KV.ONCE.
+    var popped: [Reply] = []
     var keys: KeySpace
     var connectionCount = 0
 
@@ -76,6 +78,12 @@ package final class Simulation {
     var transfersLeft = 0
     var strandsAtChange = false
     var strandsCandidate = false
+    /// To whom leadership is to be handed, from the end.
+    var heirs: [NodeID] = []
+    /// Who stays down, until so many changes of the members were committed.
+    var exile: (machine: Machine, until: Int)?
+    /// A calm waits for a moment in which something is half done.
+    var calmLurks = false
     var calm: Calm?
     /// A fault waits for its moment (`RunOptions.lurksOneIn`).
     var isLurking = false
@@ -196,6 +204,7 @@ package final class Simulation {
                 try start(machines[machine])
             }
         case .fault: try strikeNext()
+        case .banish: try banish()
         case .calm: try continueCalm()
         case .ambush: if maySpring { try strikeDrawn() }
         case .heal(let partition): if partition == self.partition { healPartition() }

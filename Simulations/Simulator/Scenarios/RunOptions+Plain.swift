@@ -27,6 +27,7 @@ extension RunOptions {
         options.takesSnapshots = false
         options.reportsOwnCloses = false
         options.scriptSlice = NodeOptions.usualScriptSlice
+        options.scriptStretch = NodeOptions.usualScriptStretch
         return options
     }
 

@@ -1,0 +1,72 @@
+import Base
+
+/// What a reply to a juggler belongs to.
+enum JugglingStep {
+    /// A pop under KV.ONCE, by the number in its id.
+    case pop(Int)
+    /// A database's tag, and its queue.
+    case audit
+    /// A key that is about to expire, read behind WATCH; and the transaction that depends on it.
+    case lease, underLease
+}
+
+/// Jugglers use features together that the other clients use one by one: they wait under KV.ONCE with the same ids, swap the databases that they
+/// wait in, and watch keys that expire.
+extension Simulation {
+    static let juggledDatabase = 5
+
+    /// A database gets a tag with its first element, and each element begins with the tag.
+    private static let pushScript =
+        "redis.call('setnx',KEYS[1],ARGV[1]);redis.call('rpush',KEYS[2],redis.call('get',KEYS[1])..'#'..ARGV[1])"
+
+    func buildJugglers() { for index in 0..<options.jugglerCount { addClient(.juggler, isPatient: index == 0) } }
+
+    func sendJuggling(_ client: Client, _ send: (String, Client.Expectation) -> Void) {
+        let (tag, queue, lease) = (ownName("tag"), ownName("juggled"), "\(ownName("lease")).\(client.index)")
+        func transaction(_ commands: [String], _ step: JugglingStep) {
+            for command in ["MULTI"] + commands { send(command, .queued) }
+            send("EXEC", .juggling(step))
+        }
+        if client.holdsLease { return transaction(["GET \(lease)"], .underLease) }
+        switch client.random.index(below: 8) {
+        case 0...2:
+            send("EVAL \(Simulation.pushScript) 2 \(tag) \(queue) \(client.nextToken())", .any)
+            transaction(["GET \(tag)", "LRANGE \(queue) 0 9"], .audit)
+        case 3...4:
+            // Mostly the first that nobody has an answer to.
+            let number = max(0, popped.count - (client.random.chance(1, in: 4) ? 1 : 0))
+            send("KV.ONCE \(queue).\(number) BLPOP \(queue) 0.1", .juggling(.pop(number)))
+        case 5...6:
+            if client.random.chance(2, in: 3) { send("BLPOP \(queue) 0.05", .any) }
+            send("SWAPDB \(Simulation.juggledDatabase) \(Simulation.juggledDatabase + 1)", .any)
+        default:
+            send("SET \(lease) held PX \(1 + client.random.index(below: 40))", .any)
+            send("WATCH \(lease)", .setup)
+            send("GET \(lease)", .juggling(.lease))
+        }
+    }
+
+    func takeJuggling(_ step: JugglingStep, _ reply: Reply, _ client: Client) throws(Violation) {
+        note("client \(client.index) juggles: \(step) → \(reply)")
+        client.holdsLease = false
+        if isRefusal(reply) { return }
+        if reply.isError { throw Violation(.reply, "\(step) of client \(client.index) is answered with \(reply)") }
+        switch step {
+        case .pop(popped.count):
+            if reply != .null, popped.contains(reply) { throw Violation(.exactlyOnce, "\(reply) is popped under two ids") }
+            popped.append(reply)
+        case .pop(let number):
+            if reply != popped[number] { throw Violation(.exactlyOnce, "one id of KV.ONCE gets \(popped[number]) and \(reply)") }
+        case .audit:
+            guard case .array(let parts) = reply, case .array(let elements) = parts.last else { return }
+            for case .bulk(let element) in elements where .bulk(Array(element.prefix { $0 != UInt8(ascii: "#") })) != parts[0] {
+                throw Violation(.exactlyOnce, "\(abbreviated(element)) lies in the database with the tag \(parts[0])")
+            }
+        case .lease: client.holdsLease = reply != .null
+        case .underLease:
+            if reply == .array([.null]) {
+                throw Violation(.transaction, "client \(client.index) watched a key, and its transaction went through without it")
+            }
+        }
+    }
+}
