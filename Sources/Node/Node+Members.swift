@@ -35,14 +35,16 @@ extension Node {
 
     /// A node that this one's log does not know may have come while this one was away: who may have more of the log is heard, or nobody might be left
     /// from whom this node learns it. What is not committed here counts for nothing: it may be of a lost term, and longer than all that came after.
-    func admitNewcomer(_ hello: PeerHello) {
+    func admitNewcomer(_ hello: PeerHello, on link: PeerLink) {
         guard hello.clusterID == options.clusterID, hello.receiver == id, peerPosition(hello.sender) == nil,
             isNewer(hello.sender),
             hello.lastIndex > (isPlanted("newcomerByLength") ? group.raft.lastIndex : group.raft.commitIndex),
             group.raft.leader == nil,
             peers.count < Configuration.membersMax
         else { return }
-        _ = insert(hello.sender)
+        let place = insert(hello.sender)
+        // Who is refused would be waited for, and never be met.
+        if objection(to: hello, on: link) != nil { peers.remove(at: place) }
     }
 
     /// The nodes that this one was started with, and whose addition its log has not come to yet.

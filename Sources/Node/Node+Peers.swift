@@ -300,7 +300,7 @@ extension Node {
                         refuse(link, "it says hello as node \(hello.sender), and has proven to be node \(proven.node)")
                         break
                     }
-                    admitNewcomer(hello)
+                    admitNewcomer(hello, on: link)
                     if notesRun(before: hello, on: link) { return offset }
                 }
                 offset += consumed

@@ -130,6 +130,22 @@ import Testing
         #expect(cluster.ask("INCR n", deposed) == ":1\r\n")
     }
 
+    @Test(arguments: [true, false]) func aNewcomerThatIsRefusedIsNoPeer(isRefused: Bool) throws {
+        let cluster = try MiniCluster(3)
+        let machine = cluster.machines[cluster.elect()]
+        for index in 0..<3 where cluster.machines[index] !== machine { cluster.crash(index) }
+        cluster.run(milliseconds: 2_000)
+        let (hello, link) = (ByteBuffer(), PeerLinkID(900))
+        PeerHello(
+            clusterID: cluster.clusterID, sender: NodeID(4), receiver: machine.id, incarnation: Incarnation(1),
+            release: isRefused ? Release(name: "other", semantics: [0]) : .current, lastIndex: LogIndex(99)
+        )
+        .encodeFrame(into: hello)
+        machine.node?.handle(.peerAccepted(link, address: "10.0.0.4:1"), now: cluster.now, into: &machine.effects)
+        machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
+        #expect(machine.node?.peers.count == (isRefused ? 2 : 3))
+    }
+
     /// It was started without the others before it was added, and has data.
     @Test func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
         let cluster = try MiniCluster(3)
