@@ -106,6 +106,9 @@ package struct CodeBug: Sendable {
         .init(
             "stepDownDropsGathered",
             "Reads that wait for the next round are lost with the leadership: the node answers no read again."),
+        .init(
+            "sendToLeaving",
+            "A member alone gets the entry that removes it: it neither campaigns nor votes, and a majority elects nobody."),
         // Storage.
         .init(
             "forgetHardState", "When segments are let go of, term and vote are not stated again: a node votes twice in a term."),

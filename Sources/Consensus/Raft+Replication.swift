@@ -48,7 +48,7 @@ extension Raft {
     }
 
     private mutating func sendAppends(to position: Int) {
-        if progress[position].isLeaving { return }
+        if progress[position].isLeaving, !isPlanted("sendToLeaving") { return }
         switch progress[position].state {
         case .probe:
             if progress[position].probeSentAt == nil, progress[position].isConnected {

@@ -62,6 +62,18 @@ import Testing
         }
     }
 
+    @Test func whatIsLeftInTheCacheGoesWithThePowerUnlessItIsWrittenAgain() throws {
+        let disk = disk(blocks: 3)
+        _ = try disk.submit(write(1, block: 0, count: 2, fill: 1), at: start)
+        disk.leaveWriteInCache()
+        try disk.crash(.lost)
+        #expect(try fills(disk) == [1, 1, 0])
+        _ = try disk.submit(write(1, block: 1, count: 2, fill: 2), at: start)
+        _ = try disk.complete(number: 1)
+        disk.dropCache()
+        #expect(try fills(disk) == [0, 2, 2])
+    }
+
     @Test func theWriteInFlightIsLostWholeOrTorn() throws {
         var outcomes: Set<[UInt8]> = []
         for seed in 0..<200 {

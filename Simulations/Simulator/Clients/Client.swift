@@ -18,6 +18,8 @@ final class Client {
         case lifetime(Int, sentAt: Instant, elections: Int)
         /// A command that nobody models: any answer but one that says that there is no such command.
         case drawn([[UInt8]])
+        /// EXEC behind so many of them.
+        case drawnTogether(Int)
         /// DEBUG RELOAD: the node compares its state with what its log gives.
         case selfCheck
         /// The operator's command: any answer.

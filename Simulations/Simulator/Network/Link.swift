@@ -39,8 +39,13 @@ final class Link {
     let delay: Nanoseconds
     /// Bytes in flight above which a pipe takes no more.
     let capacity: Int
-    /// The client asked the node to close this connection, or sent what must make it close.
-    var mayBeClosed = false
+    /// The client has asked the node to close this connection behind its replies.
+    var hasQuit = false
+    /// The users that it has tried to log in as (`Simulation+Users`).
+    var passes: [Int] = []
+    /// It has reached data. Before that a node in trouble may answer AUTH by the users that it knows (docs/internals/access.md), and one that has
+    /// none yet closes the connection.
+    var isAccepted = false
     /// The node wants to know when its output has left up to this place.
     var awaitedPlace: Int?
     /// The node wants this connection closed when its output has left.

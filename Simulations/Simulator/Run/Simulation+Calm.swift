@@ -30,7 +30,8 @@ extension Simulation {
         guard raft.isChanging else { return false }
         let voters = raft.configuration.voters
         let unaware = machines.compactMap(\.node).filter { voters.contains($0.id) && $0.raft.configuration.voters != voters }
-        // Above all where the change is about the one that lacks it.
+        // Above all where the change is about one of the two.
+        if !unaware.isEmpty, !raft.configuration.members.contains(raft.options.id) { return true }
         return unaware.contains { !$0.raft.configuration.voters.contains($0.id) || faultRandom.chance(1, in: 8) }
     }
 
@@ -56,6 +57,7 @@ extension Simulation {
         healPartition()
         for machine in machines {
             recoverDisk(machine)
+            setDiskFaults(machine.disk)
             (machine.disk.capacity, machine.slowLink) = (.max, nil)
             (machine.pausedUntil, machine.busyUntil) = (time, min(machine.busyUntil, time))
             if machine.isUp { requestTurn(machine, at: time) }
@@ -70,11 +72,12 @@ extension Simulation {
         }
         let present = machines.filter { $0.isUp && !wasRemoved($0) }
         let least = present.map(\.seen.appliedIndex).min() ?? .zero
-        if least > calm.applied { (calm.applied, calm.since) = (least, time) }
+        if least != calm.applied { (calm.applied, calm.since) = (least, time) }
         self.calm = calm
         let isOverdue = time - calm.since > options.stallBound
         if !canElect(present, isOverdue: isOverdue) || isServed(present) {
             self.calm = nil
+            for machine in machines { setDiskFaults(machine.disk) }
             for index in calm.absent { scheduleRestart(machines[index], after: faultSpan()) }
         } else if isOverdue {
             throw Violation(
@@ -85,10 +88,11 @@ extension Simulation {
         }
     }
 
-    /// Whether Raft's rules let one of them win: a majority of the voters that its log names is there, with logs that are not ahead of it.
+    /// Whether one of them has to win: they are a majority by all of their logs, or by that of one which is behind none of that majority.
     private func canElect(_ present: [Machine], isOverdue: Bool) -> Bool {
         // A node that has yet to get its vote back is no part of a majority; nor is a new one that has never met those that are away (docs/internals/standing.md).
         let able = present.compactMap(\.node).filter { !$0.raft.isReturning && !(isOverdue && $0.raft.awaitsAllMembers) }
+        if !able.isEmpty, able.allSatisfy({ isMajority(of: $0.raft.configuration, able.map(\.id).contains) }) { return true }
         return able.contains { candidate in
             let own = candidate.raft
             let votes = able.filter { ($0.raft.lastTerm, $0.raft.lastIndex) <= (own.lastTerm, own.lastIndex) }.map(\.id)

@@ -230,7 +230,7 @@ extension Simulation {
             }
         }
         if options.clientsQuit, phase == .safety, client.random.chance(1, in: 12) {
-            client.link?.mayBeClosed = true
+            client.link?.hasQuit = true
             send("QUIT", .setup, client, buffer)
             client.waiting.append(.end)
         }
@@ -270,14 +270,15 @@ extension Simulation {
         }
         let isTransaction = options.wrapsDrawn && client.random.chance(1, in: 4)
         if isTransaction { send("MULTI", .queued, client, buffer) }
-        for _ in 0..<1 + client.random.index(below: options.pipelineMax) {
+        let count = 1 + client.random.index(below: options.pipelineMax)
+        for _ in 0..<count {
             var words = client.generator.draw()
             if options.wrapsDrawn, client.random.chance(1, in: 8) {
                 words = ["EVAL", "return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) } + words
             }
-            send(words, .drawn(words), client, buffer)
+            send(words, isTransaction ? .any : .drawn(words), client, buffer)
         }
-        if isTransaction { send("EXEC", .any, client, buffer) }
+        if isTransaction { send("EXEC", .drawnTogether(count), client, buffer) }
     }
 
     private func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {

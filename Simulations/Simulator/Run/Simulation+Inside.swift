@@ -131,6 +131,13 @@ extension Simulation {
                 throw Violation(
                     .durability, "node \(machine.id) counts on node \(peer.peer) in term \(term), of which that has never heard")
             }
+            // With that entry it would neither campaign, nor vote for those who lack it.
+            if options.changesMembers, peer.matchIndex > raft.appliedIndex,
+                !raft.configuration(at: peer.matchIndex).members.contains(peer.peer),
+                raft.configuration(at: raft.appliedIndex).members.contains(peer.peer)
+            {
+                throw Violation(.vote, "node \(machine.id) has sent node \(peer.peer) the entry that removes it")
+            }
             // What it knows to be committed may have come by a state file.
             if peer.matchIndex <= other.furthest.commit { continue }
             let hadIt = raft.term(at: peer.matchIndex).map { had(peer.peer, ($0, peer.matchIndex)) }

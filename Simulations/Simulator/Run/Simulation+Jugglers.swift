@@ -49,7 +49,8 @@ extension Simulation {
     func takeJuggling(_ step: JugglingStep, _ reply: Reply, _ client: Client) throws(Violation) {
         note("client \(client.index) juggles: \(step) → \(reply)")
         client.holdsLease = false
-        if isRefusal(reply) { return }
+        // A watch may be left standing.
+        if isRefusal(reply) { return hangUp(client) }
         if reply.isError { throw Violation(.reply, "\(step) of client \(client.index) is answered with \(reply)") }
         switch step {
         case .pop(popped.count):
@@ -58,11 +59,13 @@ extension Simulation {
         case .pop(let number):
             if reply != popped[number] { throw Violation(.exactlyOnce, "one id of KV.ONCE gets \(popped[number]) and \(reply)") }
         case .audit:
-            guard case .array(let parts) = reply, case .array(let elements) = parts.last else { return }
+            guard case .array(let parts) = reply, case .array(let elements) = parts.last else {
+                throw Violation(.transaction, "a transaction that watches nothing is answered with \(reply)")
+            }
             for case .bulk(let element) in elements where .bulk(Array(element.prefix { $0 != UInt8(ascii: "#") })) != parts[0] {
                 throw Violation(.exactlyOnce, "\(abbreviated(element)) lies in the database with the tag \(parts[0])")
             }
-        case .lease: client.holdsLease = reply != .null
+        case .lease: if reply == .null { hangUp(client) } else { client.holdsLease = true }
         case .underLease:
             if reply == .array([.null]) {
                 throw Violation(.transaction, "client \(client.index) watched a key, and its transaction went through without it")

@@ -26,8 +26,7 @@ extension Simulation {
             ?? NodeIdentity(
                 clusterID: machines[0].identity.clusterID, nodeID: NodeID(UInt32(index + 1)), salt: machineRandom.next())
         let disk = SimulatedDisk(speed: options.disk, random: randomness.generator(for: .disk, of: index))
-        disk.losesFilesOneIn = phase == .safety ? options.filesLostOneIn : 0
-        if phase != .safety { disk.speed.lateReadsOneIn = 0 }
+        setDiskFaults(disk)
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
         disk.promises = DiskPromises(of: identity)
         if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
@@ -44,6 +43,13 @@ extension Simulation {
             random: randomness.generator(for: .machines, of: index + 1))
         machines.append(machine)
         return machine
+    }
+
+    /// Disks lose files and are late with reads only while things may fail.
+    func setDiskFaults(_ disk: SimulatedDisk) {
+        let mayFail = phase == .safety && calm == nil
+        disk.losesFilesOneIn = mayFail ? options.filesLostOneIn : 0
+        disk.speed.lateReadsOneIn = mayFail ? options.disk.lateReadsOneIn : 0
     }
 
     private func nodeOptions(_ machine: Machine) -> NodeOptions {
@@ -226,6 +232,7 @@ extension Simulation {
         try observe(machine)
         if !machine.inbox.isEmpty { requestTurn(machine, at: time) }
         scheduleWake(machine)
+        if maySpring, calmLurks || exile != nil, machine.isUp { try calmIfDue(node.raft) }
     }
 
     /// What came from different sockets and the disk while the node was busy, it hears of in any order; what came from one, in its own.

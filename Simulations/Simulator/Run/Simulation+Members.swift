@@ -37,7 +37,7 @@ extension Simulation {
 
     /// Asks a new leader for a change before it has committed anything, through a connection that it has: a new one would wait for its login.
     func rushChange(at machine: Machine) {
-        guard options.rushesChanges, maySpring, faultRandom.chance(1, in: 3) else { return }
+        guard options.rushesChanges, maySpring, exile == nil, faultRandom.chance(1, in: 3) else { return }
         let words = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: membership.configuration.members))"]
         if let client = workers(at: machine).first(where: \.waiting.isEmpty) { interject([words], client) }
     }

@@ -238,7 +238,8 @@ extension Simulation {
         let closedForUnknown = machine.node?.clientsClosedForUnknown ?? 0
         let isUnknown = machine.closedForUnknown < closedForUnknown
         if isUnknown { machine.closedForUnknown += 1 }
-        if !link.mayBeClosed && !machine.isStopping && !wasRemoved(machine) && !isUnknown && !isMeant(link, machine) {
+        if !(link.hasQuit && afterOutput) && !machine.isStopping && !wasRemoved(machine) && !isUnknown && !isMeant(link, machine)
+        {
             throw Violation(
                 .droppedConnection, "node \(machine.id) closes connection \(link.number), whose client did nothing to deserve it")
         }
@@ -246,12 +247,13 @@ extension Simulation {
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }
     }
 
-    /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, or messages passed this node by.
+    /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, messages passed this node by,
+    /// or its user is gone.
     private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
         switch link.use {
         case .waits: !link.asked.isEmpty
         case .listens: machine.node.map { $0.stateFilesInstalled > 0 } ?? false
-        case .any: false
+        case .any: link.passes.contains { passes[$0].mayBeDeleted || !link.isAccepted }
         }
     }
 

@@ -63,7 +63,6 @@ extension Simulation {
         try noticeStateFile(machine, node)
         if strandsAtChange, maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) { strand(machine) }
         if strandsCandidate, maySpring, raft.role == .candidate { strand(machine) }
-        if maySpring { try calmIfDue(raft) }
         if plot != nil { try advancePlot(machine) }
     }
 

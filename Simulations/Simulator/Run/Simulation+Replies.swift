@@ -72,6 +72,12 @@ extension Simulation {
             let isOneClock = phase == .safety && wallSlack != nil && elections == statistics.elections
             try expiries.lifetime(number, reply, sentAt: sentAt, at: time, clock: isOneClock ? elections : nil)
         case .drawn(let words): try noteDrawn(reply, words)
+        case .drawnTogether(let count):
+            if isRefusal(reply) { return }
+            guard case .array(let replies) = reply, replies.count == count else {
+                throw Violation(.transaction, "a transaction of \(count) drawn commands is answered with \(reply)")
+            }
+            for reply in replies { try noteDrawn(reply, [Array("EXEC".utf8)]) }
         case .selfCheck:
             let isRotten =
                 reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasRottenStateFile)

@@ -14,6 +14,8 @@ struct Pass {
 
     let revocation: Revocation
     var stage = Stage.granting
+    /// ACL DELUSER was sent, which closes its connections.
+    var mayBeDeleted = false
 }
 
 /// What a reply to the warden or to a guest belongs to. Passes go by number; a stage is that of the moment of sending.
@@ -29,8 +31,6 @@ struct Visit {
     var shown: Int?
     /// The stage of that pass when it was sent; nil where it was not taken.
     var admitted: Pass.Stage?
-    /// It has reached data. Before that a node in trouble may answer AUTH by the users that it knows (docs/internals/access.md).
-    var isAccepted = false
 }
 
 /// A warden makes users and shuts them out, and guests log in as them at any node. What was acknowledged holds everywhere at once.
@@ -50,11 +50,15 @@ extension Simulation {
         if let pass = inUse.dropLast().first(where: { passes[$0].stage == .granted }) {
             passes[pass].stage = .revoking
             let (name, rule) = (userName(pass), passes[pass].revocation)
+            if rule == .deletion { passes[pass].mayBeDeleted = true }
             return send(
                 rule == .deletion ? "ACL DELUSER \(name)" : "ACL SETUSER \(name) \(rule.rawValue)",
                 .user(.change(pass, to: .revoked)))
         }
-        if inUse.count == Simulation.passesInUse { send("ACL DELUSER \(userName(inUse.lowerBound))", .any) }
+        if inUse.count == Simulation.passesInUse {
+            passes[inUse.lowerBound].mayBeDeleted = true
+            send("ACL DELUSER \(userName(inUse.lowerBound))", .any)
+        }
         send("ACL SETUSER \(userName(passes.count)) on >secret ~* +@all", .user(.change(passes.count, to: .granted)))
         passes.append(Pass(revocation: client.random.choice(of: Pass.Revocation.allCases)))
     }
@@ -63,8 +67,7 @@ extension Simulation {
         if !passes.isEmpty, client.random.chance(1, in: client.visit.admitted == nil ? 2 : 8) {
             let pass = passes.count - 1 - client.random.index(below: min(passes.count, Simulation.passesInUse))
             client.visit.shown = pass
-            // Every user is deleted in the end, and its connections are closed.
-            client.link?.mayBeClosed = true
+            client.link?.passes.append(pass)
             send("AUTH \(userName(pass)) secret", .user(.login(pass, passes[pass].stage)))
         }
         let command = client.random.choice(of: ["GET", "INCR"])
@@ -81,11 +84,12 @@ extension Simulation {
             passes[pass].stage = stage
         case .login(let pass, let stage):
             client.visit.admitted = reply == .ok ? stage : nil
-            if reply != .ok, !isRefusal(reply), client.visit.isAccepted, stage == .granted, passes[pass].stage == .granted {
+            if reply != .ok, !isRefusal(reply), client.link?.isAccepted == true, stage == .granted, passes[pass].stage == .granted
+            {
                 throw Violation(.access, "\(userName(pass)) was made, and its login is answered with \(reply)")
             }
         case .access(let stage):
-            if !reply.isError { client.visit.isAccepted = true }
+            if !reply.isError { client.link?.isAccepted = true }
             guard !isRefusal(reply), let pass = client.visit.shown, let admitted = client.visit.admitted else { return }
             let rule = passes[pass].revocation
             if !reply.isError, admitted == .revoked || stage == .revoked && rule.reachesConnections {

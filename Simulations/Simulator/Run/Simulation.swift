@@ -80,7 +80,7 @@ package final class Simulation {
     var strandsCandidate = false
     /// To whom leadership is to be handed, from the end.
     var heirs: [NodeID] = []
-    /// Who stays down, until so many changes of the members were committed.
+    /// Who stays down, until so many changes of the members were committed, or for three seconds.
     var exile: (machine: Machine, until: Int)?
     /// A calm waits for a moment in which something is half done.
     var calmLurks = false
