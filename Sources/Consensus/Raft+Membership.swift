@@ -123,14 +123,21 @@ extension Raft {
         let ranked = preference.map { progress[$0].peer }
         let known = progress
         progress = configurations.peers(of: options.id).map { peer in
-            var progress = known.position(of: peer).map { known[$0] } ?? newcomer(peer)
-            progress.isLeaving = !configuration.members.contains(peer) && !options.faults.contains(.stayAfterRemoval)
-            return progress
+            known.position(of: peer).map { known[$0] } ?? newcomer(peer)
         }
+        markLeaving()
         rankVoters(first: ranked)
         pending.membersChanged = true
         // Fewer may be needed now than have answered already.
         if role == .leader { endRoundIfConfirmed() }
+    }
+
+    /// Notes whose removal is in the log, and not applied yet.
+    mutating func markLeaving() {
+        if options.faults.contains(.stayAfterRemoval) { return }
+        for position in progress.indices {
+            progress[position].isLeaving = !configuration.members.contains(progress[position].peer)
+        }
     }
 
     private func newcomer(_ peer: NodeID) -> Progress {

@@ -136,6 +136,7 @@ package struct Raft: Sendable {
         electionDeadline = .never
         let next = log.lastIndex.next
         progress = configurations.peers(of: options.id).map { Progress(peer: $0, nextIndex: next) }
+        markLeaving()
         electionDeadline = clock + electionDelay()
     }
 

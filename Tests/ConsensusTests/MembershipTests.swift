@@ -97,6 +97,15 @@ import Testing
         #expect(change(&alone, .remove(NodeID(1))) == .lastVoter)
     }
 
+    @Test func afterARestartTooNobodyIsSentItsOwnRemoval() {
+        var member = leader()
+        _ = change(&member, .remove(NodeID(3)))
+        member.sync()
+        member.raft = Raft(
+            options: member.raft.options, configuration: three, recovered: member.disk.recovered, now: member.now, random: 0)
+        #expect(member.raft.progress.map(\.isLeaving) == [false, true])
+    }
+
     @Test func idsNeverComeBack() {
         var member = leader()
         _ = change(&member, .add(address: "a:1"))
