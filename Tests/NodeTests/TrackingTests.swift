@@ -103,6 +103,15 @@ import Testing
         #expect(quiet.hear() == "$1 x " + TrackingTests.invalid("from"))
     }
 
+    @Test(arguments: ["ON NOLOOP", "ON BCAST NOLOOP"]) func anExpiryIsNoOwnChangeOfWhoComesUponIt(tracking: String) throws {
+        let scene = try Scene(tracking, nodes: 1)
+        #expect(scene.read("SET a 1 PX 500\r\nGET a") == "+OK $1 1 ")
+        // So its command is in the first entry behind the deadline.
+        scene.cluster.now.instant = scene.cluster.now.instant + .milliseconds(500)
+        scene.cluster.now.wall = WallTime(microseconds: scene.cluster.now.wall.microseconds + 500_000)
+        #expect(scene.read("PEXPIRE a 100") == ":0 " + TrackingTests.invalid("a"))
+    }
+
     @Test func expiredAndFlushedKeysAreInvalid() throws {
         let scene = try Scene()
         scene.write("SET a 1 PX 200")

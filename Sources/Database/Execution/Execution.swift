@@ -524,7 +524,7 @@ import RESP
     func expire(_ key: ByteView, in keyspace: Keyspace) {
         changes += 1
         statistics.expiredKeys += 1
-        noteChange(key, in: keyspace)
+        deliveries.byNobody { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
         let removed = keyspace.remove(key)
         check(removed, "only a key that is there expires")
@@ -547,7 +547,7 @@ import RESP
         // Who watches the hash compares the fields that are seen: these were not any more.
         let all = observers
         observers.remove(.watches)
-        noteChange(key, in: keyspace)
+        deliveries.byNobody { noteChange(key, in: keyspace) }
         observers = all
         notify(.hash, "hexpired", key, in: keyspace)
         keyspace.changed(entry, hash, stamp: ChangeStamp(version: changes, accessSeconds: entry.accessSeconds))

@@ -135,6 +135,14 @@ package final class Deliveries {
         list.append(.changedKey(start..<bytes.count, by: changer))
     }
 
+    /// For what time has changed: the client whose command comes upon it is told, too, even with NOLOOP.
+    func byNobody(_ change: () -> Void) {
+        let before = changer
+        changer = 0
+        change()
+        changer = before
+    }
+
     /// Tells that all keys of a database have changed: once for several that follow each other.
     func changedAll() {
         if case .changedAll = list.last { return }
