@@ -97,7 +97,7 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     // Whatever is wrong with a cut is told once and not by every worker.
     if request.cut != nil { _ = try request.simulation(seed: request.first) }
     let outcome: Workers.Outcome
-    if trace || request.count == 1 {
+    if trace || request.historyPath != nil {
         let report = try runOne(request.first, request, trace: trace)
         let failures = report.violation.map { [Failure(seed: request.first, kind: $0.kind)] } ?? []
         outcome = Workers.Outcome(seeds: 1, failures: failures)
@@ -215,7 +215,7 @@ func main() -> Int32 {
     let fault = Option<Fault>(
         "fault",
         help:
-            "A bug to plant; docs/internals/simulation.md has the names. Without --shrink the exit code is then 0 if it is found, and 1 if not."
+            "A bug to plant; docs/internals/simulation.md says where the names stand. Without --shrink the exit code is then 0 if it is found, and 1 if not."
     )
     let crowd = Flag(
         "crowd",
@@ -234,7 +234,8 @@ func main() -> Int32 {
             "Plant each bug in turn, or the one of --fault, and print after how many seeds it is found: the median of --count searches."
     )
     let within = Option<UInt64>(
-        "within", default: Catalogue.seedsMax, help: "Seeds after which a search of --catalogue gives up.")
+        "within", default: Catalogue.seedsMax, help: "Seeds after which a search of --catalogue gives up."
+    ) { $0 > 0 ? nil : "a number from 1 on" }
     let shrink = Flag("shrink", help: "Find a smaller run that fails as this seed does, and show how it ends.")
     let without = Option<String>(
         "without", placeholder: "names", help: "Kinds of clients and faults to leave out, with commas between them."
@@ -249,7 +250,7 @@ func main() -> Int32 {
     let tool = ToolCommand<Int>(
         "kvsim", abstract: "Runs whole clusters in a simulated world, each from one seed, and checks what they promise.",
         discussion:
-            "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written.",
+            "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written. With --trace or --history an assertion stops kvsim itself.",
         version: "kvsim 0.1.0",
         declares: [
             seed, count, variant, nodes, duration, fault, crowd, quiet, from, jobs, trace, catalogue, within, shrink, without,

@@ -51,7 +51,8 @@ package struct Timeline {
             String(repeating: " ", count: max(0, width - text.count)) + text
         }
         var lines = [
-            pad("seconds", 10) + lanes.indices.map { pad("\($0 + 1)", 3) }.joined() + "   # leads, | follows, : campaigns"
+            pad("seconds", 10) + lanes.indices.map { pad("\($0 + 1)", 3) }.joined()
+                + "   # leads, | follows, : campaigns (from L, F, C on); o starts, X crashes"
         ]
         for row in rows {
             let marks = lanes.indices.map { pad($0 < row.lanes.count ? String(row.lanes[$0]) : "", 3) }

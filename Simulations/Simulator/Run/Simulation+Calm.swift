@@ -14,7 +14,7 @@ struct Calm {
 extension Simulation {
     /// Begins a calm that has waited for a change of the members or a state file to be on its way, or for the end of an exile.
     func calmIfDue(_ raft: Raft) throws(Violation) {
-        if let (machine, until) = exile, statistics.memberChanges >= until {
+        if let (machine, known) = exile, isMajority(of: membership.configuration, { $0 == machine.id || !known.contains($0) }) {
             exile = nil
             scheduleRestart(machine, after: Nanoseconds(0))
             return try beginCalm(needing: machine)

@@ -159,7 +159,7 @@ extension Simulation {
         transmit(buffer.view.array, on: link, from: 0)
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
-        if case .juggler = client.role, client.random.chance(1, in: 8) {
+        if case .juggler = client.role, client.random.chance(1, in: 4) {
             // It goes in the middle of what it has sent.
             schedule(
                 client,

@@ -114,7 +114,8 @@ extension Simulation {
         }
         guard let client = workers(at: machine).first else { return }
         // Where commands go in pieces or a few at a time, a long one would take the whole run.
-        let count = 1 + faultRandom.index(below: options.limits.entryBytesMax <= 64 ? 150 : 10)
+        let most = options.limits.entryBytesMax <= 64 ? 150 : 10
+        let count = exile == nil ? 1 + faultRandom.index(below: most) : most
         interject(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
     }
 

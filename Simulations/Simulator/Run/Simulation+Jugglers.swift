@@ -1,4 +1,6 @@
 import Base
+import Database
+import Node
 
 /// What a reply to a juggler belongs to.
 enum JugglingStep {
@@ -28,17 +30,24 @@ extension Simulation {
             send("EXEC", .juggling(step))
         }
         if client.holdsLease { return transaction(["GET \(lease)"], .underLease) }
-        switch client.random.index(below: 8) {
+        let choice = client.random.index(below: 8)
+        if choice < 5 { transaction(["GET \(tag)", "LRANGE \(queue) 0 9"], .audit) }
+        switch choice {
         case 0...2:
+            // Before that version what goes back does not follow SWAPDB (docs/internals/stored-formats.md).
+            guard machines.contains(where: { $0.node?.machine.clusterVersion ?? .first >= .second }) else { return }
             send("EVAL \(Simulation.pushScript) 2 \(tag) \(queue) \(client.nextToken())", .any)
-            transaction(["GET \(tag)", "LRANGE \(queue) 0 9"], .audit)
         case 3...4:
             // Mostly the first that nobody has an answer to.
             let number = max(0, popped.count - (client.random.chance(1, in: 4) ? 1 : 0))
             send("KV.ONCE \(queue).\(number) BLPOP \(queue) 0.1", .juggling(.pop(number)))
         case 5...6:
-            if client.random.chance(2, in: 3) { send("BLPOP \(queue) 0.05", .any) }
-            send("SWAPDB \(Simulation.juggledDatabase) \(Simulation.juggledDatabase + 1)", .any)
+            send("BLPOP \(queue) 0.05", .any)
+            // By another one: behind the pop it would wait until that is answered.
+            let idle = clients.first { if case .juggler = $0.role { $0.link != nil && $0.waiting.isEmpty } else { false } }
+            if let idle, phase == .safety {
+                interject([["SWAPDB", "\(Simulation.juggledDatabase)", "\(Simulation.juggledDatabase + 1)"]], idle)
+            }
         default:
             send("SET \(lease) held PX \(1 + client.random.index(below: 40))", .any)
             send("WATCH \(lease)", .setup)

@@ -43,6 +43,7 @@ extension Simulation {
     // MARK: replies
 
     func takeKept(_ step: KeptStep, _ reply: Reply, _ client: Client) throws(Violation) {
+        note("client \(client.index) keeps (\(client.kept.mode)): \(step) → \(reply)")
         if isRefusal(reply) { return }
         if reply.isError { throw Violation(.reply, "a client that keeps what it reads is answered with \(reply)") }
         switch step {
@@ -69,6 +70,7 @@ extension Simulation {
     func takeInvalidation(_ reply: Reply, _ client: Client) -> Bool {
         guard case .array(let parts) = reply, parts.count == 2, parts[0] == .text("invalidate") else { return false }
         if options.planted == .loseInvalidation && sabotageNow() { return true }
+        note("client \(client.index) is told \(reply)")
         statistics.invalidations += 1
         guard case .array(let names) = parts[1] else {
             client.kept.values.removeAll()

@@ -24,13 +24,15 @@ extension Simulation {
         let members = membership.configuration.members.filter { $0 != exile?.machine.id }
         if members.isEmpty { return }
         let isRoom = machines.count < options.machinesMax && members.count < 7
-        if isRoom && (members.count == 1 || faultRandom.chance(1, in: 2)) {
+        // During an exile the members are replaced.
+        let old = members.filter { exile?.known.contains($0) ?? false }
+        if isRoom && (members.count == 1 || old == members || faultRandom.chance(1, in: 2)) {
             change = [
                 "KV.MEMBER", "ADD",
                 "machine\(max(membership.configuration.newestID.rawValue, UInt32(options.nodeCount)) + 1):7100",
             ]
         } else {
-            change = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: members))"]
+            change = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: old.isEmpty ? members : old))"]
         }
         connect(client, to: (leader() ?? machines.first(where: \.isUp))?.index)
     }
@@ -45,7 +47,7 @@ extension Simulation {
     func exileLeader() {
         guard exile == nil, membership.configuration.voters.count >= 3, let machine = leader(), !workers(at: machine).isEmpty
         else { return }
-        exile = (machine, statistics.memberChanges + 3 + faultRandom.index(below: 3))
+        exile = (machine, membership.configuration.members)
         strand(machine)
         queue.schedule(.banish, at: time + options.raft.electionTimeoutMin)
     }

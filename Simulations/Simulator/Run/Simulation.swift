@@ -80,8 +80,8 @@ package final class Simulation {
     var strandsCandidate = false
     /// To whom leadership is to be handed, from the end.
     var heirs: [NodeID] = []
-    /// Who stays down, until so many changes of the members were committed, or for three seconds.
-    var exile: (machine: Machine, until: Int)?
+    /// Who stays down, and the members that it knows: until it is a majority with newer ones, or for three seconds.
+    var exile: (machine: Machine, known: [NodeID])?
     /// A calm waits for a moment in which something is half done.
     var calmLurks = false
     var calm: Calm?
