@@ -10,6 +10,7 @@ package struct CodeBug: Sendable {
     package static let all: [CodeBug] = [
         // Consensus.
         .init("longerLogWins", "A longer log wins a vote, whatever the term of its last entry: an acknowledged write is lost."),
+        .init("countOlderTerm", "A leader commits an entry of an older term by counting: an acknowledged write is lost."),
         .init(
             "countUnwritten",
             "A leader counts entries as its own that its disk doesn't have yet: an acknowledged write is lost when it goes down."),

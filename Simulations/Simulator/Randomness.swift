@@ -9,7 +9,8 @@ package struct Randomness: Sendable {
 
     private let seed: UInt64
 
-    package init(seed: UInt64) { self.seed = seed }
+    /// - Parameter variant: 0 for the seed's usual sequences.
+    package init(seed: UInt64, variant: UInt64 = 0) { self.seed = seed ^ variant &* 0x9E37_79B9_7F4A_7C15 }
 
     /// The sequence of `purpose`, and of one of its owners by number.
     package func generator(for purpose: Purpose, of owner: Int = 0) -> RandomGenerator {

@@ -82,6 +82,7 @@ extension Violation {
             case .logMatching: .logMatching
             case .leaderCompleteness: .leaderCompleteness
             case .stateMachineSafety: .committedEntryChanged
+            case .membership: .vote
             }
         self.init(kind, violation.text)
     }

@@ -2,7 +2,7 @@ import Base
 import Harness
 import Simulator
 
-/// Makes a failing run smaller for as long as it fails in the same way: shorter, with fewer nodes, kinds of clients and kinds of faults.
+/// Makes a failing run smaller for as long as it fails in the same way: shorter, with fewer nodes, kinds of clients, kinds of faults, and faults.
 struct Shrinker {
     /// Whatever is left out changes the course of events, so each smaller run gets several.
     private static let variants: UInt64 = 12
@@ -20,7 +20,9 @@ struct Shrinker {
         let last = Trial(request: shrinker.request, isTraced: true).run()
         let left = Omission.all.filter { $0.isIn(shrinker.options) }.map(\.name)
         tell("\nsmallest: kvsim \(request.first)\(shrinker.request.shape)\n")
-        tell("it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", "))\n\n")
+        tell(
+            "it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", ")); \(last.timeline.faults) faults strike\n\n"
+        )
         tell((last.timeline.lines + [""] + last.report.prefix(2)).joined(separator: "\n") + "\n")
         return 1
     }
@@ -32,6 +34,17 @@ struct Shrinker {
         for nodes in [1, 3] where nodes < options.nodeCount && request.cut == nil { attempt { $0.nodes = nodes } }
         omit(Omission.all.filter { $0.isIn(options) }.map(\.name)[...])
         shorten()
+        spareFaults()
+    }
+
+    /// Those that struck behind the cause go without any change to the course before it.
+    private mutating func spareFaults() {
+        var most = Trial(request: request, isTraced: true).run().timeline.faults
+        var least = 0
+        while least < most {
+            let middle = (least + most) / 2
+            if attempt({ $0.faultsMax = middle }) { most = middle } else { least = middle + 1 }
+        }
     }
 
     private mutating func shorten() {
@@ -49,6 +62,8 @@ struct Shrinker {
     private mutating func attempt(_ change: (inout Request) -> Void) -> Bool {
         var smaller = request
         change(&smaller)
+        // The step of a fork is another moment in a run that differs before it.
+        if smaller.faultsMax == request.faultsMax { smaller.fork = 0 }
         let outcome = Trial(request: smaller, variants: Shrinker.variants).run()
         guard outcome.signature == signature, let failure = outcome.failure else { return false }
         request = smaller

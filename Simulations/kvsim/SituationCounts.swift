@@ -2,13 +2,19 @@ import PlantedFaults
 
 /// How many runs met each situation.
 struct SituationCounts {
+    /// A situation, and the step at which a run can be forked in it.
+    typealias Moment = (name: String, step: UInt64?)
+
     private var runs: [String: Int] = [:]
 
     /// Adds a run, by the names of what it met.
     mutating func add(_ met: [String]) { for name in Set(met) { runs[name, default: 0] += 1 } }
 
-    /// Whether a run met something that few of so many have met.
-    func hasRare(of met: [String], in total: Int) -> Bool { met.contains { runs[$0, default: 0] * 20 <= total } }
+    /// The step at which a run met the rarest of what few of so many have met.
+    func rarest(of met: [Moment], in total: Int) -> UInt64? {
+        let counted = met.compactMap { name, step in step.map { (runs: runs[name, default: 0], step: $0) } }
+        return counted.filter { $0.runs * 20 <= total }.min { $0 < $1 }?.step
+    }
 
     /// Those that no run met.
     var missing: [CoverageMark] { CoverageMark.all.filter { runs[$0.name] == nil } }

@@ -23,9 +23,7 @@ struct Trial {
         mutating func take(_ line: String) {
             let rest = String(line.dropFirst())
             switch line.first {
-            case "=":
-                let numbers = rest.split(separator: " ").compactMap { UInt64($0) }
-                if numbers.count == 2 { current = Failure(seed: numbers[0], variant: numbers[1]) }
+            case "=": current = Failure(announced: line.dropFirst()) ?? current
             case "!": current.kind = Violation.Kind(rawValue: rest)
             case ">": timeline.add(rest)
             default: report.append(line)
@@ -43,7 +41,7 @@ struct Trial {
         let fields: [String] = [
             "\(request.first)", "\(request.count)", "\(request.variant)", "\(variants)", request.nodes.map { "\($0)" } ?? "",
             request.duration.map { "\($0.rawValue)" } ?? "", request.fault?.name ?? "", request.without.joined(separator: ","),
-            "\(isTraced)",
+            "\(isTraced)", "\(request.fork)", request.faultsMax.map { "\($0)" } ?? "",
         ]
         if let worker = pool.start(assignment, Trial.variable + "=" + fields.joined(separator: ";")) { return worker }
         exit(fail("can't start a worker", 71))
@@ -67,13 +65,14 @@ struct Trial {
         guard let text = getenv(variable) else { return nil }
         let fields = String(cString: text).split(separator: ";", omittingEmptySubsequences: false).map(String.init)
         let numbers = fields.prefix(4).compactMap { UInt64($0) }
-        guard fields.count == 9, numbers.count == 4 else { return nil }
+        guard fields.count == 11, numbers.count == 4 else { return nil }
         var request = request
         (request.first, request.count, request.variant) = (numbers[0], numbers[1], numbers[2])
         request.nodes = Int(fields[4])
         request.duration = UInt64(fields[5]).map { Nanoseconds($0) }
         request.fault = Fault(argument: fields[6])
         request.without = fields[7].split(separator: ",").map(String.init)
+        (request.fork, request.faultsMax) = (UInt64(fields[9]) ?? 0, Int(fields[10]))
         return Trial(request: request, variants: numbers[3], isTraced: fields[8] == "true")
     }
 
@@ -85,7 +84,7 @@ struct Trial {
             var request = request
             let seed = request.first + number / variants
             request.variant += number % variants
-            tell("=\(seed) \(request.variant)\n")
+            tell("=\(seed) \(request.variant) \(request.fork)\n")
             let simulation = try request.simulation(seed: seed)
             if isTraced { simulation.tracer = { tell(">\($0)\n") } }
             let report = simulation.run()

@@ -22,47 +22,59 @@ struct WorkerStride {
     var text: String { "\(WorkerStride.variable)=\(next),\(step),\(end)" }
 }
 
-/// A worker's main: runs its seeds, and marks each line for the parent. "=N V" says that variant V of seed N begins, "!K" that it broke
+/// A worker's main: runs its seeds, and marks each line for the parent. "=N V F" says that variant V of seed N begins, forked at step F, "!K" that it broke
 /// promise K, "~F" which forms of values it read back, "^S" which situations it met.
 ///
-/// A seed that meets what few others have met is run again, with the same options and another course of events: what is rare has rare company.
+/// A seed that meets what few others have met is run again up to that moment, and goes on in other ways: what is rare has rare company.
 func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> Int32 {
     var seed = stride.next
     var met = SituationCounts()
     var seeds = 0
     while seed < stride.end {
         seeds += 1
-        let found = try run(seed, variant: request.variant, request)
-        met.add(found)
-        if CodeFault.areBuiltIn, seeds > 20, request.variant == 0, request.fault == nil, met.hasRare(of: found, in: seeds) {
-            for variant in 1...3 as ClosedRange<UInt64> { met.add(try run(seed, variant: variant, request)) }
+        let found = try run(seed, request)
+        met.add(found.map(\.name))
+        if seeds > 20, request.variant == 0, request.fault == nil, let step = met.rarest(of: found, in: seeds) {
+            for variant in 1...3 as ClosedRange<UInt64> {
+                var request = request
+                (request.variant, request.fork) = (variant, step)
+                met.add(try run(seed, request).map(\.name))
+            }
         }
         seed += stride.step
     }
     return 0
 }
 
-private func run(_ seed: UInt64, variant: UInt64, _ request: Request) throws(BeginningError) -> [String] {
+private func run(_ seed: UInt64, _ request: Request) throws(BeginningError) -> [SituationCounts.Moment] {
     // Without a buffer: a seed may stop the process.
-    tell("=\(seed) \(variant)\n")
-    var request = request
-    request.variant = variant
-
-    let report = try request.simulation(seed: seed).run()
+    tell("=\(seed) \(request.variant) \(request.fork)\n")
+    let simulation = try request.simulation(seed: seed)
+    let report = simulation.run()
     let found = Situation.takeMet()
-    tell((request.isJSON ? report.json : report.summary) + (variant == 0 || request.isJSON ? "" : " (variant \(variant))") + "\n")
+    tell((request.isJSON ? report.json : report.summary) + "\n")
     tell("~\(report.statistics.forms.text)\n")
     tell("^" + found.joined(separator: " ") + "\n")
     if let violation = report.violation { tell("!\(violation.kind.rawValue)\n") }
-    return found
+    return found.enumerated().map { ($1, $0 < simulation.moments.count ? simulation.moments[$0] : nil) }
 }
 
-/// A seed that broke a promise.
+/// A run, and the promise that it broke.
 struct Failure {
     var seed: UInt64
     var variant: UInt64 = 0
-    /// Which one; nil when a node stopped itself, and the process with it, because an invariant did not hold.
+    var fork: UInt64 = 0
+    /// Nil when a node stopped itself, and the process with it, because an invariant did not hold.
     var kind: Violation.Kind?
+}
+
+extension Failure {
+    /// Of the run whose beginning a worker has announced with these numbers.
+    init?(announced text: Substring) {
+        let numbers = text.split(separator: " ").compactMap { UInt64($0) }
+        guard numbers.count == 3 else { return nil }
+        self.init(seed: numbers[0], variant: numbers[1], fork: numbers[2])
+    }
 }
 
 /// Runs a request's seeds in worker processes and prints their lines as they come.
@@ -72,13 +84,17 @@ struct Workers {
         var failures: [Failure] = []
         var forms = FormCounts()
         var situations = SituationCounts()
+        /// Runs besides the one of each seed.
+        var forks = 0
+
+        var runs: String { "\(seeds) seeds" + (forks == 0 ? "" : " and \(forks) forks") }
     }
 
     private let request: Request
     private var outcome = Outcome()
     private var pool = WorkerPool<WorkerStride>()
-    /// The seed that each worker is at.
-    private var seeds: [Int: (seed: UInt64, variant: UInt64)] = [:]
+    /// The run that each worker is at.
+    private var runs: [Int: Failure] = [:]
 
     init(_ request: Request) { self.request = request }
 
@@ -109,30 +125,30 @@ struct Workers {
 
     private mutating func take(_ line: String, _ worker: Int) {
         if line.hasPrefix("=") {
-            let numbers = line.dropFirst().split(separator: " ").compactMap { UInt64($0) }
-            if numbers.count == 2 { seeds[worker] = (numbers[0], numbers[1]) }
-            outcome.seeds += 1
+            runs[worker] = Failure(announced: line.dropFirst())
+            if runs[worker]?.variant == request.variant { outcome.seeds += 1 } else { outcome.forks += 1 }
         } else if line.hasPrefix("~") {
             if let forms = StoredForms(text: line.dropFirst()) { outcome.forms.add(forms) }
         } else if line.hasPrefix("^") {
             outcome.situations.add(line.dropFirst().split(separator: " ").map(String.init))
         } else if line.hasPrefix("!") {
-            let kind = Violation.Kind(rawValue: String(line.dropFirst()))
-            if let run = seeds[worker] { outcome.failures.append(Failure(seed: run.seed, variant: run.variant, kind: kind)) }
+            runs[worker]?.kind = Violation.Kind(rawValue: String(line.dropFirst()))
+            if let run = runs[worker] { outcome.failures.append(run) }
         } else {
             tell(line + "\n")
         }
     }
 
     private mutating func ended(_ stride: WorkerStride, _ status: Int32, _ worker: Int) {
-        guard status != 0, let (seed, variant) = seeds[worker] else { return }
+        guard status != 0, let run = runs[worker] else { return }
         let message = "the process stopped (status \(status)): an invariant does not hold"
         if request.isJSON {
-            tell("{\"ok\":false,\"seed\":\(seed),\"violation\":\"invariant\",\"message\":\"\(message)\"}\n")
+            let which = "\"seed\":\(run.seed),\"variant\":\(run.variant),\"fork\":\(run.fork)"
+            tell("{\"ok\":false,\(which),\"violation\":\"invariant\",\"message\":\"\(message)\"}\n")
         } else {
-            tell("seed \(seed): FAILED \(message), see above\n")
+            tell("seed \(run.seed): FAILED \(message), see above\n")
         }
-        outcome.failures.append(Failure(seed: seed, variant: variant, kind: nil))
-        start(WorkerStride(next: seed + stride.step, step: stride.step, end: stride.end))
+        outcome.failures.append(run)
+        start(WorkerStride(next: run.seed + stride.step, step: stride.step, end: stride.end))
     }
 }

@@ -16,12 +16,17 @@ import Harness
 import Node
 import Simulator
 
+extension HistoryForm: ArgumentValue {}
+
 /// What the command line asks for.
 struct Request {
     var first: UInt64
     var count: UInt64
     /// Another course of events with the same options.
     var variant: UInt64 = 0
+    /// The step from which it is another; 0 for all of it.
+    var fork: UInt64 = 0
+    var faultsMax: Int?
     var nodes: Int?
     var duration: Nanoseconds?
     var fault: Fault?
@@ -38,6 +43,7 @@ struct Request {
     var without: [String]
     /// Where the history of the one seed is written.
     var historyPath: String?
+    var historyForm: HistoryForm
     /// Where a search of the catalogue gives up.
     var seedsMax: UInt64
 
@@ -47,6 +53,8 @@ struct Request {
     var shape: String {
         var text = ""
         if variant != 0 { text += " --variant \(variant)" }
+        if fork != 0 { text += " --fork \(fork)" }
+        if let faultsMax { text += " --faults \(faultsMax)" }
         if let nodes { text += " --nodes \(nodes)" }
         if let duration { text += " --duration \(duration.rawValue / 1_000_000)" }
         if let fault { text += " --fault \(fault.name)" }
@@ -62,7 +70,7 @@ struct Request {
         var options = RunOptions(
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
-        options.variant = variant
+        (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         // The log of a real cluster has orders to scripts for stretches of this length.
         if cut != nil { options.scriptStretch = NodeOptions.usualScriptStretch }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
@@ -86,7 +94,7 @@ func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningErr
     let report = simulation.run()
     print(request.isJSON ? report.json : report.summary)
     if let path = request.historyPath {
-        guard let file = fopen(path, "w"), fputs(simulation.historyJSON, file) >= 0, fclose(file) == 0 else {
+        guard let file = fopen(path, "w"), fputs(simulation.historyJSON(request.historyForm), file) >= 0, fclose(file) == 0 else {
             exit(fail("can't write '\(path)': \(String(cString: strerror(errno)))", 73))
         }
     }
@@ -99,8 +107,10 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     let outcome: Workers.Outcome
     if trace || request.historyPath != nil {
         let report = try runOne(request.first, request, trace: trace)
-        let failures = report.violation.map { [Failure(seed: request.first, kind: $0.kind)] } ?? []
-        outcome = Workers.Outcome(seeds: 1, failures: failures)
+        let failures = report.violation.map {
+            [Failure(seed: request.first, variant: request.variant, fork: request.fork, kind: $0.kind)]
+        }
+        outcome = Workers.Outcome(seeds: 1, failures: failures ?? [])
     } else {
         outcome = Workers(request).run()
     }
@@ -108,17 +118,18 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
     if CodeFault.areBuiltIn && request.count > 1 { complain("kvsim: \(outcome.situations.summary)\n") }
     if outcome.failures.isEmpty {
-        complain("kvsim: \(outcome.seeds) seeds, all good\n")
+        complain("kvsim: \(outcome.runs), all good\n")
         // So many seeds meet every form many times, where nothing keeps them from it.
         if outcome.seeds < 1000 || !request.shape.isEmpty { return 0 }
         if outcome.forms.missing.isEmpty && (!CodeFault.areBuiltIn || outcome.situations.missing.isEmpty) { return 0 }
         complain("kvsim: something was never met: the generators lack what leads there\n")
         return 1
     }
-    complain("kvsim: \(outcome.failures.count) of \(outcome.seeds) seeds failed: \(kinds(outcome.failures))\n")
+    complain("kvsim: \(outcome.failures.count) of \(outcome.runs) failed: \(kinds(outcome.failures))\n")
     for failure in outcome.failures.sorted(by: { ($0.seed, $0.variant) < ($1.seed, $1.variant) }).prefix(20) {
-        let variant = failure.variant == 0 ? "" : " --variant \(failure.variant)"
-        complain("  again: kvsim \(failure.seed)\(variant)\(request.shape) --trace\n")
+        var again = request
+        (again.variant, again.fork) = (failure.variant, failure.fork)
+        complain("  again: kvsim \(failure.seed)\(again.shape) --trace\n")
     }
     complain("  --shrink in the place of --trace finds a smaller run, and draws it\n")
     return 1
@@ -152,6 +163,7 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     if request.count > 1 || isCatalogue, request.first > 1 << 63 {
         return fail("several seeds begin at 2^63 at most", usageExitCode)
     }
+    if request.fork != 0 && request.variant == 0 { return fail("--fork needs a --variant to go on with", usageExitCode) }
     if request.isQuiet && (request.crowd || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster has neither a crowd nor a planted bug", usageExitCode)
     }
@@ -204,6 +216,9 @@ func main() -> Int32 {
     let variant = Option<UInt64>(
         "variant", default: 0,
         help: "Another course of events for the same options; long runs try some for seeds that met what is rare.")
+    let fork = Option<UInt64>(
+        "fork", default: 0, help: "So many steps are those of the seed's usual course; then the variant begins, with a fault.")
+    let faults = Option<Int>("faults", help: "Faults that strike at most.") { $0 >= 0 ? nil : "a number from 0 on" }
     let nodes = Option<Int>("nodes", help: "Nodes of the cluster, instead of the seed's choice.") {
         (1...9).contains($0) ? nil : "a number from 1 to 9"
     }
@@ -246,6 +261,9 @@ func main() -> Int32 {
     }
     let history = Option<String>(
         "history", placeholder: "file", help: "Write what the clients of one seed sent and saw, as JSON.")
+    let historyForm = Option(
+        "history-form", default: HistoryForm.commands,
+        help: "What --history writes: all modelled commands, or those of one key as Elle's checker of lists reads them.")
     let json = Flag("json", help: "Print one JSON object for each seed.")
     let tool = ToolCommand<Int>(
         "kvsim", abstract: "Runs whole clusters in a simulated world, each from one seed, and checks what they promise.",
@@ -253,9 +271,9 @@ func main() -> Int32 {
             "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written. With --trace or --history an assertion stops kvsim itself.",
         version: "kvsim 0.1.0",
         declares: [
-            seed, count, variant, nodes, duration, fault, crowd, quiet, from, jobs, trace, catalogue, within, shrink, without,
-            history,
-            json,
+            seed, count, variant, fork, nodes, duration, faults, fault, crowd, quiet, from, jobs, trace, catalogue, within,
+            shrink,
+            without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -266,12 +284,13 @@ func main() -> Int32 {
         return usageExitCode
     case .run(_, let values):
         let request = Request(
-            first: values[seed], count: values[count], variant: values[variant], nodes: values[ifGiven: nodes],
+            first: values[seed], count: values[count], variant: values[variant], fork: values[fork],
+            faultsMax: values[ifGiven: faults], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
             crowd: values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from], isJSON: values[json],
             jobs: values[jobs],
             without: values[ifGiven: without]?.split(separator: ",").map(String.init) ?? [],
-            historyPath: values[ifGiven: history], seedsMax: values[within]
+            historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within]
         )
         return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])
     }

@@ -13,6 +13,15 @@ package enum Situation {
         }
     #endif
 
+    /// How many were met since the last `takeMet`, which has them in this order.
+    package static var count: Int {
+        #if Simulation
+            met.count
+        #else
+            0
+        #endif
+    }
+
     /// The names of those that were met since the last call; one may come twice.
     package static func takeMet() -> [String] {
         #if Simulation

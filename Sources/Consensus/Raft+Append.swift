@@ -10,6 +10,7 @@ extension Raft {
         if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm,
             append.previousIndex > log.lastIndex || !isPlanted("skipPreviousTerm")
         {
+            if append.previousIndex <= log.lastIndex { meets("appendRefusedForTerm") }
             let limit = min(log.lastIndex, LogIndex(max(append.previousIndex.rawValue, 1) - 1))
             let hint = log.lastIndex(notAfter: limit, termAtMost: append.previousTerm)
             if hint < commitIndex, options.faults.isEmpty {

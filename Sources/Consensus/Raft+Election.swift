@@ -183,8 +183,10 @@ extension Raft {
         let isFree = vote == peer || (vote == nil && leader == nil)
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
-                if request.lastTerm == log.lastTerm { meets("voteRefusedForLength") } else { meets("voteRefusedForTerm") }
+                if request.lastTerm == log.lastTerm { meets("voteRefusedForLength") }
+                if request.lastIndex > log.lastIndex { meets("voteRefusedForTerm") }
             }
+            if vote != nil, vote != peer { meets("voteAlreadyGiven") }
             send(.voteResponse(granted: false), to: peer)
             return
         }

@@ -128,6 +128,7 @@ extension Raft {
         markLeaving()
         rankVoters(first: ranked)
         pending.membersChanged = true
+        if reads.isFlying { meets("changeUnderReadRound") }
         // Fewer may be needed now than have answered already.
         if role == .leader { endRoundIfConfirmed() }
     }

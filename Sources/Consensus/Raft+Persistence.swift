@@ -143,7 +143,7 @@ extension Raft {
     mutating func cutLog(from index: LogIndex) {
         hold(index > commitIndex, "a committed entry is never removed")
         check(role == .follower, "only a follower's log is cut")
-        if !writes.isEmpty { meets("logCutUnderWrites") }
+        if durableIndex < writtenIndex, index <= writtenIndex { meets("logCutUnderWrites") }
         log.truncate(from: index)
         let last = log.lastIndex
         writtenIndex = min(writtenIndex, last)

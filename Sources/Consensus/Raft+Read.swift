@@ -56,6 +56,7 @@ extension Raft {
             if !reads.askedAll, clock >= reads.askAllAt { reads.askedAll = true }
             return
         }
+        if !canServe, !reads.gathering.isEmpty { meets("readBeforeFirstCommit") }
         guard canServe, !reads.gathering.isEmpty else { return }
         check(reads.flying.isEmpty, "a round that ended has no requests")
         swap(&reads.flying, &reads.gathering)

@@ -18,6 +18,7 @@ extension Raft {
             if isPlanted("ignorePreVoteTerm"), case .preVoteResponse(granted: false) = message.body { return }
             guard enter(message) else { return }
         } else if message.term < term, !(isPlanted("takeStaleAnswers") && message.body.isAnswer) {
+            if message.body.isAnswer { meets("answerOfOlderTerm") }
             if !isPlanted("silentToOlderTerm") { answerStale(message) }
             return
         }
@@ -70,6 +71,7 @@ extension Raft {
             // A term that somebody would campaign in, and perhaps never will.
             return true
         case .voteRequest(let request) where ignores(request, from: message.from):
+            meets("voteRequestIgnored")
             return false
         case .append, .heartbeat, .installStateFile, .readmission:
             becomeFollower(term: message.term, leader: message.from)

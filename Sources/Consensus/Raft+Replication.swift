@@ -28,7 +28,7 @@ extension Raft {
             return peers[position].isReturning ? .zero : peers[position].matchIndex
         }
         guard index > commitIndex else { return }
-        if log.term(at: index) == term || options.faults.contains(.commitOlderTermByCounting) {
+        if log.term(at: index) == term || options.faults.contains(.commitOlderTermByCounting) || isPlanted("countOlderTerm") {
             if index > durableIndex { meets("committedBeforeOwnDisk") }
             commit(through: index)
         } else {
@@ -234,7 +234,7 @@ extension Raft {
             first.index > log.baseIndex,
             last.index.rawValue - first.index.rawValue == UInt64(entries.count - 1),
             log.term(at: first.index) == first.term, log.term(at: last.index) == last.term
-        else { return }
+        else { return meets("loadOutdated") }
         sendAppend(to: position, entries)
     }
 
@@ -272,6 +272,7 @@ extension Raft {
             }
         case .replicate:
             if let oldest = peer.inFlight.first, clock - oldest.sentAt >= options.resendAfter {
+                meets("appendTimedOut")
                 progress[position].becomeProbe()
                 sendProbe(to: position, bytesMax: 0)
                 return

@@ -33,7 +33,9 @@ extension Raft {
 
     private mutating func restore(_ candidate: NodeID, in voteTerm: Term) {
         if voteTerm > term { becomeFollower(term: voteTerm, leader: nil) }
-        if voteTerm == term, vote == nil, role != .leader { vote = candidate }
+        guard voteTerm == term, vote == nil, role != .leader else { return }
+        meets("voteRestored")
+        vote = candidate
     }
 
     /// A channel to `peer` is open: a member that is returning says so before anything else.

@@ -43,7 +43,9 @@ extension Raft {
 
     /// Gives up after an election timeout: the target may be dead.
     mutating func expireTransfer() {
-        if let transfer, clock >= transfer.deadline, !isPlanted("transferForEver") { self.transfer = nil }
+        guard let transfer, clock >= transfer.deadline, !isPlanted("transferForEver") else { return }
+        meets("transferGivenUp")
+        self.transfer = nil
     }
 
     /// The leader wants this member to take over, and made sure that it has everything.

@@ -25,6 +25,7 @@ extension SnapshotParticipant {
                 endSource(source, of: position, .unknown)
             } else if part.sources[source].channels.last.map({ $0.from != channel.from || $0.number != channel.number }) ?? true {
                 // Else it was begun with the record, which this opening caused.
+                meets("channelOpenedUnderRecord")
                 if !isPlanted("skipNewChannel") { open[position].part?.sources[source].begin(channel) }
             }
         }
@@ -130,6 +131,7 @@ extension SnapshotParticipant {
         }
         // A newer run of another node has forgotten this snapshot: what it sent, and what follows from it, may have come here without a marker.
         for peer in peers where peer.newestRun > (marker.member(peer.node)?.run.incarnation ?? Incarnation(0)) {
+            meets("newerRunMet")
             return .newerRunMet
         }
         if open.reduce(0, { $0 + ($1.part == nil ? 0 : 1) }) >= options.recordingsMax { return .tooManyRecordings }

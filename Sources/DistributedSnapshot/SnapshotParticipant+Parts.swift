@@ -201,6 +201,7 @@ extension SnapshotParticipant {
         if let part = open[index].part {
             for (number, source) in part.sources.enumerated() where source.end == nil {
                 if isGone(source.run) {
+                    meets("sourceRestarted")
                     endSource(number, of: index, .restarted)
                 } else if isLate {
                     endSource(number, of: index, .timeLimit)

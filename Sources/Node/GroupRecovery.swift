@@ -150,7 +150,10 @@ struct GroupRecovery: RecoveryVisitor {
             if !isPlanted("keepLogOfOtherHistory") { restart = (stateIndex, stateTerm) }
         }
         // Whoever sent the state file was in this term, or in a later one; nobody was voted for in it.
-        if state.hardState.term < state.baseTerm { state.hardState = HardState(term: state.baseTerm) }
+        if state.hardState.term < state.baseTerm {
+            meets("stateAheadOfTerm")
+            state.hardState = HardState(term: state.baseTerm)
+        }
         state.commitHint = max(state.commitHint, stateIndex)
         var entries: [Entry] = []
         entries.reserveCapacity(tail.count)

@@ -110,7 +110,9 @@ struct ReadQueue {
     var next: Batch? {
         guard let first = granted.first else { return nil }
         if let waiting = failed.first, waiting.number < first.number { return nil }
-        return requested.contains { $0.number < first.number } ? nil : first
+        guard requested.contains(where: { $0.number < first.number }) else { return first }
+        meets("grantOvertakes")
+        return nil
     }
 
     /// `next` was answered.

@@ -9,6 +9,7 @@ extension WriteAheadLog {
     /// Goes on in a new segment.
     package func leaveSegments() {
         guard let last = segments.last, last.number > leftThrough, let incarnation else { return }
+        meets("segmentsLeft")
         leftThrough = last.number
         // A frame, so that the new segment comes though nothing else is written.
         appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue))

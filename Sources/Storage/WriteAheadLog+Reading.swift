@@ -16,6 +16,7 @@ struct PendingRead {
 
     /// The entries from `index` on are no longer part of the log.
     mutating func cut(from index: UInt64) {
+        if index < from.rawValue + UInt64(count) { meets("readCutUnderWay") }
         count = index <= from.rawValue ? 0 : min(count, Int(index - from.rawValue))
     }
 }

@@ -148,6 +148,7 @@ extension WriteAheadLog {
     /// The disk had no room for a segment. False when the operation was something else.
     package func segmentRefused(_ operation: UInt64) -> Bool {
         guard let spare = spares.firstIndex(where: { $0.creation == operation }) else { return false }
+        meets("segmentRefused")
         spares.remove(at: spare)
         lacksRoom = true
         return true
@@ -170,5 +171,6 @@ extension WriteAheadLog {
                 if oldest.number <= leftThrough { removals.append(number) }
             }
         }
+        if !retired.isEmpty { meets("recyclingWaitsForRead") }
     }
 }

@@ -139,6 +139,17 @@ import Testing
         #expect(invariants.observe(committed: skipped, by: raft)?.contains("passed over") == true)
     }
 
+    @Test func twoVotersInOneChangeAreFoundUnlessEntriesBetweenWereNotSeen() throws {
+        func change(_ index: UInt64, _ voters: UInt32) -> Entry {
+            let configuration = Configuration(voters: (1...voters).map { NodeID($0) })
+            return Entry(term: Term(1), index: LogIndex(index), kind: .configuration, payload: configuration.payload)
+        }
+        var contents = CommittedContents()
+        for entry in [change(5, 3), change(6, 4), change(5, 3), change(9, 6)] { try contents.commits(NodeID(1), entry) }
+        let found = #expect(throws: InvariantViolation.self) { try contents.commits(NodeID(1), change(10, 8)) }
+        #expect(found?.kind == .membership)
+    }
+
     @Test func logsThatDoNotMatchAreFound() {
         let one = Solo([1, 2, 3], term: 3).raft
         #expect(ClusterInvariants.logMatchingViolation(one, Solo([1, 2, 3, 3], term: 3).raft) == nil)

@@ -140,6 +140,55 @@ import Testing
         #expect(cluster.machines[away].node?.machine.digest() == machine.node?.machine.digest())
     }
 
+    /// Paper, Figure 13, step 6. It takes a second leader with the whole log that does not know yet what the first had committed.
+    @Test(arguments: [false, true])
+    func entriesThatOvertakeAStateFileStayBehindIt(crashesBeforeTheirWrite: Bool) throws {
+        let cluster = try cluster(3)
+        let first = cluster.elect()
+        try #require(first >= 0)
+        let (next, away) = ((first + 1) % 3, (first + 2) % 3)
+        let (leader, heir, behind) = (cluster.machines[first], cluster.machines[next], cluster.machines[away])
+        let usual = cluster.configure
+        cluster.configure = { options in
+            usual(&options)
+            if options.id == heir.id { options.stateFiles.logBytesMin = 1 << 30 }
+        }
+        cluster.crash(next)
+        try cluster.start(heir)
+        cluster.run(milliseconds: 600)
+        cluster.crash(away)
+        write(1...900, cluster.connect(leader), leader, cluster)
+        try #require(cluster.ask("SAVE", leader, milliseconds: 100) == "+OK\r\n")
+        let end = try #require(leader.node).raft.commitIndex
+        cluster.crash(next)
+
+        var holdsFile = true
+        cluster.holds = { machine, action in
+            guard machine === behind, let raft = machine.node?.raft else { return false }
+            if case .read(let name, _, _) = action { return holdsFile && StateFileFormat.stateFile(name) != nil }
+            if case .write = action { return raft.lastIndex >= end }
+            return false
+        }
+        try cluster.start(behind)
+        for _ in 0..<3_000 where behind.stateFiles.isEmpty { cluster.run(milliseconds: 1) }
+        cluster.crash(first)
+        try cluster.start(heir)
+        let node = try #require(behind.node)
+        for _ in 0..<5_000 where node.raft.lastIndex < end { cluster.run(milliseconds: 1) }
+        let last = node.raft.lastIndex
+        try #require(last > end && node.raft.commitIndex < end)
+        holdsFile = false
+        cluster.run(milliseconds: 20)
+        #expect(node.stateFilesInstalled == 1 && node.raft.baseIndex == end && node.raft.lastIndex >= last)
+
+        cluster.holds = { _, _ in false }
+        if !crashesBeforeTheirWrite { #expect(cluster.ask("GET n", behind, milliseconds: 2_000) == "$3\r\n900\r\n") }
+        cluster.crash(away)
+        try cluster.start(behind)
+        #expect(cluster.ask("INCR n", behind, milliseconds: 3_000) == ":901\r\n")
+        #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
+    }
+
     @Test func saveAnswersWhenTheStateIsOnDisk() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)

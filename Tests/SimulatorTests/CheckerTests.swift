@@ -1,4 +1,5 @@
 import Base
+import Storage
 import Testing
 
 @testable import Simulator
@@ -29,6 +30,18 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
             try checker.applied(NodeID(2), through: LogIndex(4), digest: 8)
         }
         #expect(found == .stateDigest)
+    }
+}
+
+@Suite struct DiskPromisesTests {
+    @Test func whatALaterEntryHasReplacedIsNotThereAnyMore() {
+        let disk = DiskPromises(of: NodeIdentity(clusterID: ClusterID(high: 1, low: 2), nodeID: NodeID(1), salt: 7))
+        for (index, term) in [(1, 1), (2, 1), (3, 1), (4, 2), (3, 3)] as [(UInt64, UInt64)] {
+            disk.note(LogIndex(index), Term(term))
+        }
+        #expect(disk.has(LogIndex(2), of: Term(1)) && disk.has(LogIndex(3), of: Term(3)))
+        #expect(!disk.has(LogIndex(3), of: Term(1)) && !disk.has(LogIndex(4), of: Term(2)))
+        #expect(disk.had(LogIndex(3), of: Term(1)) && disk.had(LogIndex(4), of: Term(2)))
     }
 }
 

@@ -59,6 +59,7 @@ import Testing
         #expect(code == 1 && output.contains("last events of node 3:") && output.contains("is leader in term"))
         let line = try #require(output.split(separator: "\n").first { $0.hasPrefix("smallest: kvsim ") })
         #expect(line.contains("--nodes 3") && line.contains("--without"))
+        #expect(output.contains("; 0 faults strike"), "this bug needs none")
         let again = try Self.run(line.split(separator: " ").dropFirst(2).map(String.init))
         #expect(again.output.contains("electionSafety") && output.hasSuffix(again.output))
         #expect(try Self.run(["1", "--without", "nothing"]).code == 64)
@@ -77,6 +78,23 @@ import Testing
         #expect(times.count == events.count && times == times.sorted())
     }
 
+    @Test func theLedgerIsWrittenAsTransactionsOnAList() throws {
+        let directory = try Self.makeDirectory([:])
+        defer { Self.remove(directory) }
+        _ = try Self.run(["3", "--duration", "600", "--history", directory + "/history", "--history-form", "list-append"])
+        let data = try Data(contentsOf: URL(filePath: directory + "/history"))
+        let events = try #require(try JSONSerialization.jsonObject(with: data) as? [[String: Any]])
+        #expect(events.allSatisfy { $0["f"] as? String == "txn" })
+        func values(_ type: String, _ function: String) -> [Any] {
+            let steps = events.filter { $0["type"] as? String == type }.compactMap { ($0["value"] as? [[Any]])?.first }
+            return steps.filter { $0[0] as? String == function }.map { $0[2] }
+        }
+        let last = Set(try #require(values("ok", "r").last as? [String]))
+        let acknowledged = try #require(values("ok", "append") as? [String])
+        #expect(!acknowledged.isEmpty && last.isSuperset(of: acknowledged))
+        #expect(last.isSubset(of: try #require(values("invoke", "append") as? [String])))
+    }
+
     @Test func aPlantedBugDecidesTheExitCode() throws {
         let found = try Self.run(["1", "--count", "3", "--duration", "1500", "--fault", "otherState"])
         #expect(found.code == 0 && found.output.contains("stateDigest"))
@@ -84,7 +102,8 @@ import Testing
         let hidden = try Self.run(["1", "--count", "2", "--duration", "300", "--nodes", "1", "--fault", "secondLeader"])
         #expect(hidden.code == 1)
         #expect(try Self.run(["--fault", "nothing"]).code == 64)
-        for wrong in ["1 --count 0", "\(UInt64.max) --count 2", "1 --duration \(Int64.max)", "1 --count 2 --trace"] {
+        for wrong in ["1 --count 0", "\(UInt64.max) --count 2", "1 --duration \(Int64.max)", "1 --count 2 --trace", "1 --fork 9"]
+        {
             #expect(try Self.run(wrong.split(separator: " ").map(String.init)).code == 64, "\(wrong)")
         }
     }

@@ -35,6 +35,21 @@ import Testing
         }
     }
 
+    @Test func aForkIsTheSeedsOwnRunUpToItsStep() throws {
+        let traces = (0...2 as ClosedRange<UInt64>).map { variant in
+            var options = RunOptions(seed: 3, duration: .milliseconds(600))
+            (options.variant, options.fork) = (variant, variant == 0 ? 0 : 1_000)
+            var lines: [String] = []
+            let simulation = Simulation(options)
+            simulation.tracer = { if !$0.contains(" s option ") { lines.append($0) } }
+            #expect(simulation.run().violation == nil)
+            return lines
+        }
+        let fork = try #require(traces[1].firstIndex { $0.hasSuffix("leaves the usual course of its seed") })
+        #expect(fork > 10 && traces.allSatisfy { $0.prefix(fork) == traces[0].prefix(fork) })
+        #expect(Set(traces.map { $0.filter { !$0.hasSuffix("course of its seed") } }).count == 3)
+    }
+
     @Test func differentSeedsDoDifferentThings() {
         let hashes = Set((1...4).map { SimulationTests.run(SimulationTests.options(UInt64($0))).hash.value })
         #expect(hashes.count == 4)

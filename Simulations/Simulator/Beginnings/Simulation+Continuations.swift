@@ -8,6 +8,8 @@ import Storage
 extension Simulation {
     /// Continuations of one run, at most.
     private static let continuationsMax = 4
+    /// The line of the trace behind one that has not failed.
+    static let endOfContinuation = "that cluster has kept its promises"
 
     /// Takes note of a node's record: which commands were sent and answered before it.
     func noteRecord(_ id: SnapshotID) {
@@ -130,14 +132,19 @@ extension Simulation {
     }
 
     private func run(_ simulation: Simulation, _ what: String) throws(Violation) {
+        note("another cluster \(what), seed \(simulation.options.seed)")
         if let tracer { simulation.tracer = { tracer("    \($0)") } }
         let report = simulation.run()
         trace.add(report.hash.value)
         statistics.events += report.statistics.events
         statistics.simulatedMicroseconds += report.statistics.simulatedMicroseconds
         if let violation = report.violation {
-            throw Violation(.restoration, "a cluster that \(what), seed \(simulation.options.seed): \(violation)")
+            // Where the bug is in the restoring, whatever follows from it is that one's.
+            throw Violation(
+                options.planted == nil ? violation.kind : .restoration,
+                "a cluster that \(what), seed \(simulation.options.seed): \(violation.message)")
         }
+        note(Simulation.endOfContinuation)
     }
 }
 

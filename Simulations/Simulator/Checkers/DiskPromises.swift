@@ -2,11 +2,14 @@ import Base
 import Consensus
 import Storage
 
-/// The entries and votes that have ever been durable on one disk, read from the bytes of its writes: what its node had the right to promise.
+/// The entries and votes that are durable on one disk, and those that ever were, read from the bytes of its writes: what its node has, and had, the
+/// right to promise.
 final class DiskPromises {
     private let frames: FrameContents
     /// The last entry of each term. One leader wrote them all, so who had that one had those before it.
     private var reach: [(term: Term, index: LogIndex)] = []
+    /// The log that a start would find now.
+    private var present: [(term: Term, first: LogIndex, last: LogIndex)] = []
     private var votes: [HardState] = []
     /// As written last.
     private(set) var hardState = HardState(term: .zero)
@@ -19,10 +22,13 @@ final class DiskPromises {
     /// What a start has found: a disk may come with a log, and a torn write may have all of its blocks.
     func recovered(_ raft: Raft) {
         let runs = raft.log.runs
-        for (run, end) in zip(runs, runs.dropFirst().map(\.first.previous) + [raft.lastIndex]) { note(end, run.term) }
+        present = zip(runs, runs.dropFirst().map(\.first.previous) + [raft.lastIndex]).map { ($0.term, $0.first, $1) }
+        for run in present { extend(run.term, to: run.last) }
         if raft.vote != nil { votes.append(HardState(term: raft.term, vote: raft.vote)) }
         hardState = HardState(term: .zero)
     }
+
+    func has(_ index: LogIndex, of term: Term) -> Bool { present.last { $0.term == term }.map { $0.last >= index } ?? false }
 
     func had(_ index: LogIndex, of term: Term) -> Bool { reach.last { $0.term == term }.map { $0.index >= index } ?? false }
 
@@ -31,7 +37,16 @@ final class DiskPromises {
 
     func hadVote(for candidate: NodeID, in term: Term) -> Bool { votes.contains(HardState(term: term, vote: candidate)) }
 
-    private func note(_ index: LogIndex, _ term: Term) {
+    /// An entry takes the place of all from its index on.
+    func note(_ index: LogIndex, _ term: Term) {
+        while let run = present.last, run.first >= index { present.removeLast() }
+        let run = present.popLast()
+        if let run, run.term != term { present.append((run.term, run.first, min(run.last, index.previous))) }
+        present.append((term, run.flatMap { $0.term == term ? $0.first : nil } ?? index, index))
+        extend(term, to: index)
+    }
+
+    private func extend(_ term: Term, to index: LogIndex) {
         guard let place = reach.lastIndex(where: { $0.term == term }) else { return reach.append((term, index)) }
         reach[place].index = max(reach[place].index, index)
     }

@@ -1,33 +1,67 @@
 import Base
 
+/// What a history is written as. Both have the shape of Jepsen's: an `invoke` for each command, and then `ok`, `fail` or `info`.
+package enum HistoryForm: String, CaseIterable, Sendable {
+    /// All commands on the modelled keys, for a checker that is given a model of them.
+    case commands
+    /// The appends to the ledger and its reads, as the transactions of Elle's `list-append`.
+    case listAppend = "list-append"
+}
+
 extension Simulation {
-    /// What the clients of the modelled keys have sent and seen so far (`History.json`).
-    package var historyJSON: String { history.json { keys.name($0) } }
+    /// What the clients of the modelled keys have sent and seen so far.
+    package func historyJSON(_ form: HistoryForm) -> String {
+        switch form {
+        case .commands: history.commandsJSON { keys.name($0) }
+        // Who wrote what a run begins with is no part of its history.
+        case .listAppend: history.listAppendJSON { keys.uses[$0] == .ledger && initialValues[$0] == .absent }
+        }
+    }
 }
 
 extension History {
-    /// A JSON array in the shape of Jepsen's histories: an `invoke` for each command, and then `ok`, `fail` or `info`.
+    func commandsJSON(keyName: (Int) -> [UInt8]) -> String {
+        json { operation, reply, isInvocation in
+            let words = operation.command.words(key: keyName(operation.key)).map(quoted)
+            let said = isInvocation ? "[" + words.dropFirst(2).joined(separator: ",") + "]" : reply.map(value) ?? "null"
+            return "\"f\":\(words[0].lowercased()),\"key\":\(words[1]),\"value\":\(said)"
+        }
+    }
+
+    func listAppendJSON(isLedger: (Int) -> Bool) -> String {
+        json { operation, reply, _ in
+            guard isLedger(operation.key) else { return nil }
+            let step: String
+            switch (operation.command, reply) {
+            case (.append(let token), _): step = "\"append\",\(operation.key),\(quoted(token.dropLast()))"
+            case (.get, .bulk(let ledger)):
+                let tokens = ledger.split(separator: UInt8(ascii: ";")).map { quoted(Array($0)) }
+                step = "\"r\",\(operation.key),[\(tokens.joined(separator: ","))]"
+            case (.get, _): step = "\"r\",\(operation.key),null"
+            default: return nil
+            }
+            return "\"f\":\"txn\",\"value\":[[\(step)]]"
+        }
+    }
+
+    /// A JSON array of events. A process has one command open there, and a pipeline several: so each command is a process, and names its connection.
     ///
-    /// A process has one command open there, and a pipeline several: so each command is a process, and names its connection.
-    func json(keyName: (Int) -> [UInt8]) -> String {
+    /// - Parameter describe: the fields of an event that say what was done; nil for a command that is left out.
+    private func json(_ describe: (Operation, Reply?, _ isInvocation: Bool) -> String?) -> String {
         var events: [(order: UInt64, fields: String)] = []
         let end = operations.map { $0.answeredAt ?? $0.sentAt }.max() ?? Instant(nanoseconds: 0)
         for (number, operation) in operations.enumerated() {
-            let words = operation.command.words(key: keyName(operation.key)).map(quoted)
-            func add(_ type: String, _ order: UInt64?, _ time: Instant?, _ value: String) {
+            func add(_ type: String, _ order: UInt64?, _ time: Instant?, _ reply: Reply? = nil) {
+                guard let what = describe(operation, reply, type == "invoke") else { return }
                 let who = "\"process\":\(number),\"connection\":\(operation.connection)"
-                let what = "\"f\":\(words[0].lowercased()),\"key\":\(words[1]),\"value\":\(value)"
-                events.append(
-                    (
-                        order ?? mark + 1 + UInt64(number),
-                        "\"time\":\((time ?? end).nanoseconds),\"type\":\"\(type)\",\(who),\(what)"
-                    ))
+                let fields = "\"time\":\((time ?? end).nanoseconds),\"type\":\"\(type)\",\(who),\(what)"
+                events.append((order ?? mark + 1 + UInt64(number), fields))
             }
-            add("invoke", operation.invoked, operation.sentAt, "[" + words.dropFirst(2).joined(separator: ",") + "]")
+            add("invoke", operation.invoked, operation.sentAt)
             switch operation.outcome {
-            case .reply(let reply): add("ok", operation.returned, operation.answeredAt, value(reply))
-            case .refused: add("fail", operation.returned, operation.answeredAt, "null")
-            case .unknown, .pending: add("info", nil, nil, "null")
+            case .reply(let reply): add("ok", operation.returned, operation.answeredAt, reply)
+            case .refused: add("fail", operation.returned, operation.answeredAt)
+            case .unknown, .pending: add("info", nil, nil)
             }
         }
         let lines = events.sorted { $0.order < $1.order }.enumerated().map { "{\"index\":\($0),\($1.fields)}" }

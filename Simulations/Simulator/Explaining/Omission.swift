@@ -28,7 +28,7 @@ package struct Omission: Sendable {
         setting("coincidences", \.coincidesOneIn, 0), setting("ambushes", \.lurksOneIn, 0),
         setting("guests", \.guestCount, 0), setting("wrapping", \.wrapsDrawn, false),
         setting("jugglers", \.jugglerCount, 0), setting("quitting", \.clientsQuit, false),
-        setting("pageCache", \.cachesWrites, false),
+        setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("otherClients", \.clientCount, 1),
     ]
 

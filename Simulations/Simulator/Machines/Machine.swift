@@ -17,7 +17,7 @@ final class Machine {
         /// The end of a peer connection that the node closed itself; it may be told, or not.
         case closedByItself(PeerLinkID)
         case diskDone(number: UInt64)
-        case diskRefused(number: UInt64)
+        case diskRefused(number: UInt64, reason: String)
         case diskRead(number: UInt64, [UInt8])
         case writable(Link, side: Int)
         /// All output has left that the node asked about.
@@ -30,8 +30,11 @@ final class Machine {
         var term = Term.zero
         var commitIndex = LogIndex.zero
         var appliedIndex = LogIndex.zero
+        var lastTerm = Term.zero
         var ledTerm = Term.zero
         var role = Role.follower
+        /// Kept only while there is a trace.
+        var traced: (hardState: HardState, last: Inside.Position, installs: UInt64)?
     }
 
     let index: Int

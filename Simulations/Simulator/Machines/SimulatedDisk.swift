@@ -17,6 +17,8 @@ package final class SimulatedDisk {
         package var stallFactor: UInt64 = 30
         /// One read in so many takes up to 400 ms, and all else overtakes it; 0 for none.
         var lateReadsOneIn: UInt64 = 0
+        /// One read in so many of a running node fails; 0 for none.
+        var failedReadsOneIn: UInt64 = 0
 
         package init(
             write: ClosedRange<Nanoseconds>, create: ClosedRange<Nanoseconds>, read: ClosedRange<Nanoseconds>
@@ -32,6 +34,10 @@ package final class SimulatedDisk {
     /// Bytes that are written whole or not at all.
     static let sectorBytes = 512
 
+    /// What a node is told where an operation fails.
+    static let lackOfRoom = "the disk is full"
+    static let readError = "the disk can't read it"
+
     /// An operation on its way.
     struct Pending {
         var operation: DiskOperation
@@ -44,6 +50,7 @@ package final class SimulatedDisk {
     package enum Completion {
         case done(number: UInt64)
         case refused(number: UInt64)
+        case unreadable(number: UInt64)
         case read(number: UInt64, bytes: [UInt8])
     }
 
@@ -216,6 +223,7 @@ package final class SimulatedDisk {
         if case .read(let name, let offset, let count) = pending.operation.action {
             try demandBlocks(name: name, offset: offset, count: count)
             guard let file = files[name] else { throw missing(name) }
+            if speed.failedReadsOneIn > 0, random.chance(1, in: speed.failedReadsOneIn) { return .unreadable(number: number) }
             return .read(number: number, bytes: Array(file.bytes[offset..<offset + count]))
         }
         try carryOut(pending)

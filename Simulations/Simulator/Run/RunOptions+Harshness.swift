@@ -46,6 +46,7 @@ extension RunOptions {
         if stateFiles.logBytesMin <= 1 << 16, company.chance(1, in: 3) { faultWeights.append((.bareMajority, weight)) }
         let isSparse = company.chance(1, in: changesMembers ? 3 : 12)
         if isSparse { drawSparse(&company) }
+        disk.failedReadsOneIn = company.choice(of: [0, 0, 0, 40])
         // Logs that differ, where logs are shortest.
         if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.strandLeader, 4 * weight)) }
         if isSparse || degree >= 2 && stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .strandLeader }) {

@@ -19,6 +19,8 @@ package struct RunOptions: Sendable {
     package var seed: UInt64
     /// What happens in a run of this kind: another number is another course of events with the same options. 0 for the usual one.
     package var variant: UInt64 = 0
+    /// So many steps are those of the usual course before the variant's begins; 0 for none.
+    package var fork: UInt64 = 0
     package var nodeCount: Int
     /// How long things may fail, in the simulation's time.
     package var duration: Nanoseconds
@@ -118,6 +120,8 @@ package struct RunOptions: Sendable {
     // The faults.
     package var faultInterval: Nanoseconds
     package var faultWeights: [(kind: FaultKind, weight: UInt64)]
+    /// Faults that strike at most.
+    package var faultsMax = Int.max
     /// How long a machine stays down, a partition lasts and so on, about.
     package var faultDuration: Nanoseconds
     /// One fault in so many comes together with another one; 0 for none.

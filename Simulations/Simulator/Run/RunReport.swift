@@ -63,6 +63,9 @@ package struct RunStatistics: Equatable, Sendable {
 /// The outcome of a run.
 package struct RunReport: Sendable {
     package var seed: UInt64
+    /// `RunOptions.variant` and `fork`.
+    package var variant: UInt64 = 0
+    package var fork: UInt64 = 0
     package var nodeCount: Int
     /// The same for the same seed and the same code.
     package var hash: TraceHash
@@ -96,6 +99,7 @@ package struct RunReport: Sendable {
         if s.stateFiles > 0 { text += ", \(s.stateFiles) state files, \(s.installs) installed" }
         if s.refusedStarts > 0 { text += ", \(s.refusedStarts) damaged disks refused" }
         if s.undecided > 0 { text += ", \(s.undecided) keys undecided" }
+        if variant != 0 { text += " (variant \(variant)\(fork == 0 ? "" : " from step \(fork)"))" }
         if let violation { text += "\n  \(violation)" }
         return text
     }
@@ -104,7 +108,8 @@ package struct RunReport: Sendable {
     package var json: String {
         let s = statistics
         let numbers: [(String, UInt64)] = [
-            ("seed", seed), ("nodes", UInt64(nodeCount)), ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
+            ("seed", seed), ("variant", variant), ("fork", fork), ("nodes", UInt64(nodeCount)),
+            ("endedAtMicroseconds", endedAt.nanoseconds / 1000),
             ("simulatedMicroseconds", s.simulatedMicroseconds), ("events", s.events),
             ("turns", s.turns), ("operations", UInt64(s.operations)), ("answered", UInt64(s.acknowledged)),
             ("unknown", UInt64(s.unknown)), ("refused", UInt64(s.refused)), ("entries", s.committed),

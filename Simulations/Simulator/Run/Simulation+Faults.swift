@@ -43,6 +43,7 @@ extension Simulation {
     }
 
     private func strike(_ kind: FaultKind) throws(Violation) {
+        if statistics.faults >= options.faultsMax { return }
         statistics.faults += 1
         note("fault: \(kind.rawValue)")
         switch kind {

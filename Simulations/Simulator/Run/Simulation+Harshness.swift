@@ -158,6 +158,11 @@ extension Simulation {
     func noticeNews() {
         guard isLurking, faultRandom.chance(1, in: 3) else { return }
         isLurking = false
+        ambush()
+    }
+
+    /// Lets a fault strike before a message has gone there and back.
+    func ambush() {
         queue.schedule(.ambush, at: time + Nanoseconds(faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
     }
 

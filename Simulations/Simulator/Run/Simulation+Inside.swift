@@ -41,10 +41,10 @@ extension Simulation {
         }
         machine.inside.memory = RaftInvariants.Memory(raft)
         let durable = (term: raft.term(at: raft.durableIndex) ?? .zero, index: raft.durableIndex)
-        if durable != machine.inside.durable, durable.index > raft.baseIndex, !had(machine.id, durable) {
+        if durable.index > raft.baseIndex, machine.disk.promises?.has(durable.index, of: durable.term) != true {
             throw Violation(
                 .durability,
-                "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, and its disk never had it")
+                "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, and its disk has it not")
         }
         machine.inside.durable = durable
         machine.furthest = (max(machine.furthest.term, raft.term), max(machine.furthest.commit, raft.commitIndex))
@@ -147,7 +147,10 @@ extension Simulation {
             )
         }
         let index = raft.commitIndex
-        guard index > committed.lastIndex, index >= raft.termStart else { return }
+        guard index > committed.lastIndex else { return }
+        if index < raft.termStart {
+            throw Violation(.durability, "node \(machine.id) commits entry \(index) of an older term by counting (Figure 8)")
+        }
         // A change of the members may have been appended behind the commit, in the same turn.
         if isMajority(of: raft.configuration, { had($0, (term, index)) }) { return }
         if isMajority(of: raft.configuration(at: index), { had($0, (term, index)) }) { return }
@@ -188,7 +191,8 @@ extension Simulation {
             throw Violation(.durability, "node \(machine.id) had written \(written), and starts with \(machine.inside.hardState)")
         }
         // A log that a state file has emptied was of another history.
-        if durable.index > raft.baseIndex, raft.lastIndex > raft.baseIndex, raft.term(at: durable.index) != durable.term {
+        if raft.baseIndex > .zero, raft.lastIndex == raft.baseIndex { return }
+        if durable.index > raft.baseIndex, raft.term(at: durable.index) != durable.term {
             throw Violation(
                 .durability, "node \(machine.id) starts without entry \(durable.index) of term \(durable.term), which was durable"
             )

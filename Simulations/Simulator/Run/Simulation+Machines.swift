@@ -45,11 +45,12 @@ extension Simulation {
         return machine
     }
 
-    /// Disks lose files and are late with reads only while things may fail.
+    /// Disks lose files, and are late with reads or fail them, only while things may fail.
     func setDiskFaults(_ disk: SimulatedDisk) {
         let mayFail = phase == .safety && calm == nil
         disk.losesFilesOneIn = mayFail ? options.filesLostOneIn : 0
         disk.speed.lateReadsOneIn = mayFail ? options.disk.lateReadsOneIn : 0
+        disk.speed.failedReadsOneIn = mayFail ? options.disk.failedReadsOneIn : 0
     }
 
     private func nodeOptions(_ machine: Machine) -> NodeOptions {
@@ -288,8 +289,8 @@ extension Simulation {
             forgetIfOver(link)
         case .closedByItself(let id): node.handle(.peerClosed(id), now: now, into: &machine.effects)
         case .diskDone(let number): node.handle(.diskCompleted(number: number), now: now, into: &machine.effects)
-        case .diskRefused(let number):
-            node.handle(.diskRefused(number: number, reason: "the disk is full"), now: now, into: &machine.effects)
+        case .diskRefused(let number, let reason):
+            node.handle(.diskRefused(number: number, reason: reason), now: now, into: &machine.effects)
         case .diskRead(let number, let bytes):
             bytes.withView { node.handle(.diskRead(number: number, $0), now: now, into: &machine.effects) }
         case .writable(let link, let side): flush(link, side: side, machine)
@@ -445,7 +446,7 @@ extension Simulation {
         case .full:
             note("the disk of node \(machine.id) is full")
             machine.lackedRoomIn = machine.run
-            machine.inbox.append(.diskRefused(number: operation.number))
+            machine.inbox.append(.diskRefused(number: operation.number, reason: SimulatedDisk.lackOfRoom))
             requestTurn(machine, at: time)
         }
     }
@@ -470,7 +471,8 @@ extension Simulation {
             } else {
                 machine.inbox.append(.diskDone(number: number))
             }
-        case .refused(let number): machine.inbox.append(.diskRefused(number: number))
+        case .refused(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.lackOfRoom))
+        case .unreadable(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.readError))
         case .read(let number, let bytes): machine.inbox.append(.diskRead(number: number, bytes))
         }
         requestTurn(machine, at: time)

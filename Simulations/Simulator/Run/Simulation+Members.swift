@@ -63,10 +63,6 @@ extension Simulation {
         let certain = raft.configuration(at: raft.commitIndex)
         membership.index = raft.commitIndex
         if certain == membership.configuration { return }
-        if certain.votersApart(from: membership.configuration) > 1 && options.planted == nil {
-            // Between two looks there may be more than one change; a node that changes voters by two in one would be wrong.
-            note("several changes of the members were committed at once")
-        }
         if let back = certain.members.first(where: { id in machines.contains { $0.id == id && wasRemoved($0) } }) {
             throw Violation(.vote, "node \(back) was removed, and its id is a member's again")
         }

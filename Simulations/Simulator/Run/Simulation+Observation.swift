@@ -27,6 +27,7 @@ extension Simulation {
                 "node \(machine.id) is \(raft.role) in term \(raft.term): log through \(raft.lastIndex) of term \(raft.lastTerm), committed \(raft.commitIndex)"
             )
         }
+        if tracer != nil { traceExchanges(machine, node, raft) }
         try observeProgress(machine, raft)
         // A bug behind a switch is there to prove one of the other checkers.
         if options.planted == nil { try observeInside(machine, node, raft) }
@@ -42,11 +43,21 @@ extension Simulation {
             note("node \(machine.id) leads term \(raft.term) with log through \(raft.lastIndex)")
             try compareLogs(machine, raft)
             noticeLeader(machine)
+        } else if raft.lastTerm != machine.seen.lastTerm {
+            // Entries of one term follow each other: only where a term begins can logs part.
+            try compareLogs(machine, raft)
         }
+        machine.seen.lastTerm = raft.lastTerm
         if raft.commitIndex > machine.seen.commitIndex {
             try demand { () throws(InvariantViolation) in
                 try committed.commits(
                     machine.id, in: raft.term, after: machine.seen.commitIndex, through: raft.commitIndex, log: raft)
+                // What a start has applied at once, or a state file has brought, is not in memory.
+                let first = max(machine.seen.commitIndex.next, raft.firstCachedIndex)
+                if first > raft.commitIndex { return }
+                for entry in raft.entries(from: first, through: raft.commitIndex) ?? [] {
+                    try contents.commits(machine.id, entry)
+                }
             }
             machine.seen.commitIndex = raft.commitIndex
             try observeMembers(machine, raft)
@@ -64,6 +75,23 @@ extension Simulation {
         if strandsAtChange, maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) { strand(machine) }
         if strandsCandidate, maySpring, raft.role == .candidate { strand(machine) }
         if plot != nil { try advancePlot(machine) }
+    }
+
+    /// Tells what one node has done to another in this turn: the arrows of a `Timeline`.
+    private func traceExchanges(_ machine: Machine, _ node: Node, _ raft: Raft) {
+        let state = HardState(term: raft.term, vote: raft.vote)
+        let last = (term: raft.lastTerm, index: raft.lastIndex)
+        defer { machine.seen.traced = (state, last, node.stateFilesInstalled) }
+        guard let before = machine.seen.traced else { return }
+        let source = raft.leader.map { " of node \($0)" } ?? ""
+        if state != before.hardState, let vote = raft.vote, vote != machine.id {
+            note("node \(machine.id) votes for node \(vote) in term \(raft.term)")
+        }
+        if node.stateFilesInstalled > before.installs {
+            note("node \(machine.id) installs a state file\(source) through entry \(raft.baseIndex)")
+        } else if before.last.index > raft.baseIndex, raft.term(at: before.last.index) != before.last.term {
+            note("node \(machine.id) loses entry \(before.last.index) of term \(before.last.term) to the log\(source)")
+        }
     }
 
     /// What must hold between members; `Consensus` has the checkers, for its own tests as well.

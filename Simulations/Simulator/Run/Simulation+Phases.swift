@@ -80,7 +80,7 @@ extension Simulation {
             recoverDisk(machine)
             machine.disk.capacity = .max
             machine.disk.losesFilesOneIn = 0
-            machine.disk.speed.lateReadsOneIn = 0
+            (machine.disk.speed.lateReadsOneIn, machine.disk.speed.failedReadsOneIn) = (0, 0)
             machine.startsToFail = 0
             machine.pausedUntil = time
             // A loop that writes by itself goes on with its disk.
@@ -125,6 +125,7 @@ extension Simulation {
         try judgeParts()
         for machine in machines {
             guard let node = machine.node else { continue }
+            node.machine.checkKeyspaces()
             let digest = node.machine.digest()
             try digests.applied(machine.id, through: node.machine.appliedIndex, digest: digest.high ^ digest.low)
         }

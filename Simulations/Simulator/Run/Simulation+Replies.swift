@@ -79,6 +79,7 @@ extension Simulation {
             }
             for reply in replies { try noteDrawn(reply, [Array("EXEC".utf8)]) }
         case .selfCheck:
+            if case .error(let text) = reply, String(decoding: text, as: UTF8.self).hasSuffix(SimulatedDisk.readError) { return }
             let isRotten =
                 reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasRottenStateFile)
             if reply != .ok && !isRefusal(reply) && !reply.isError("ERR another ") && !reply.isError("ERR a state file ")

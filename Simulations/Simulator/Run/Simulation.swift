@@ -13,12 +13,16 @@ package final class Simulation {
     /// Gets a line for each event when set.
     package var tracer: ((String) -> Void)?
 
-    let randomness: Randomness
+    var randomness: Randomness
     var queue = EventQueue<Event>()
     /// The simulation's time.
     var time = Instant(nanoseconds: 1_000_000_000)
     var trace: TraceHash
     var statistics = RunStatistics()
+    /// Events of this run itself, without those of its continuations.
+    var steps: UInt64 = 0
+    /// The step at which each situation was first met, in the order of `Situation.takeMet`; nil where no fault could follow.
+    package internal(set) var moments: [UInt64?] = []
 
     // The world.
     var machines: [Machine] = []
@@ -94,6 +98,7 @@ package final class Simulation {
     // Checkers.
     var elections = ElectionSafety()
     var committed = CommittedLog()
+    var contents = CommittedContents()
     var digests = StateDigests()
     var cuts: CutOracle
     var partsStored = 0
@@ -123,7 +128,7 @@ package final class Simulation {
         self.options = options
         self.beginning = beginning
         isOpening = beginning != nil
-        randomness = Randomness(seed: options.seed ^ options.variant &* 0x9E37_79B9_7F4A_7C15)
+        randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
         trace = TraceHash(seed: options.seed)
         networkRandom = randomness.generator(for: .network)
         faultRandom = randomness.generator(for: .faults)
@@ -160,8 +165,8 @@ package final class Simulation {
         for machine in machines { trace.add(machine.disk.trace.value) }
         statistics.simulatedMicroseconds += (time - began).rawValue / 1000
         return RunReport(
-            seed: options.seed, nodeCount: options.nodeCount, hash: trace, violation: violation, endedAt: time,
-            statistics: finalStatistics())
+            seed: options.seed, variant: options.variant, fork: options.fork, nodeCount: options.nodeCount, hash: trace,
+            violation: violation, endedAt: time, statistics: finalStatistics())
     }
 
     /// Sets everything going.
@@ -183,7 +188,11 @@ package final class Simulation {
         time = next.time
         statistics.events += 1
         trace.add(time.nanoseconds)
+        let continued = continuations
         try happen(next.event)
+        steps += 1
+        if CodeFault.areBuiltIn { noteMoments(mayFork: maySpring && continuations == continued) }
+        if steps == options.fork, options.variant != 0 { fork() }
     }
 
     private func happen(_ event: Event) throws(Violation) {

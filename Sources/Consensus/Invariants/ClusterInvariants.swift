@@ -5,8 +5,7 @@ import Base
 package struct ClusterInvariants: Sendable {
     private var elections = ElectionSafety()
     private var committed = CommittedLog()
-    /// Of the committed entries, from the first on.
-    private var digests: [UInt64] = []
+    private var contents = CommittedContents()
     /// Committed configurations, with a term that their commitment is not later than.
     private var configurations: [(configuration: Configuration, seenInTerm: Term)] = []
 
@@ -39,34 +38,18 @@ package struct ClusterInvariants: Sendable {
     /// Entries that a member handed out as committed: no two members apply different entries at one index.
     package mutating func observe(committed entries: [Entry], by raft: Raft) -> String? {
         guard let first = entries.first, let last = entries.last else { return nil }
-        let id = raft.options.id
-        if first.index > committed.lastIndex.next {
-            return "state machine safety: \(id) passed over entry \(committed.lastIndex.next)"
-        }
+        let (id, known) = (raft.options.id, committed.lastIndex)
+        if first.index > known.next { return "state machine safety: \(id) passed over entry \(known.next)" }
         do throws(InvariantViolation) {
             try committed.commits(
                 id, in: raft.term, after: first.index.previous, through: last.index, log: EntryList(entries: entries))
+            for entry in entries { try contents.commits(id, entry) }
         } catch {
             return "\(error)"
         }
-        for entry in entries {
-            let (place, digest) = (Int(entry.index.rawValue) - 1, Self.digest(entry))
-            if place == digests.count {
-                digests.append(digest)
-                if let violation = observe(configuration: entry, term: raft.term) { return violation }
-            } else if digests[place] != digest {
-                return "state machine safety: \(id) applies another entry \(entry.index)"
-            }
+        for entry in entries where entry.index > known && entry.kind == .configuration {
+            if let next = Configuration(payload: entry.payload) { configurations.append((next, raft.term)) }
         }
-        return nil
-    }
-
-    private mutating func observe(configuration entry: Entry, term: Term) -> String? {
-        guard entry.kind == .configuration, let next = Configuration(payload: entry.payload) else { return nil }
-        defer { configurations.append((next, term)) }
-        guard let last = configurations.last?.configuration else { return nil }
-        if next.votersApart(from: last) > 1 { return "membership: entry \(entry.index) changes more than one voter" }
-        if next.newestID < last.newestID { return "membership: entry \(entry.index) gives an id again" }
         return nil
     }
 
@@ -88,10 +71,6 @@ package struct ClusterInvariants: Sendable {
             return "log matching: \(a.options.id) and \(b.options.id) have different entries \(one.index)"
         }
         return nil
-    }
-
-    private static func digest(_ entry: Entry) -> UInt64 {
-        entry.payload.withView { hash($0, seed: UInt64(entry.kind.rawValue)) }
     }
 }
 

@@ -9,6 +9,8 @@ package struct InvariantViolation: Error, Equatable, Sendable, CustomStringConve
         case leaderCompleteness = "leader completeness"
         /// What was committed once at an index is what is committed there for ever.
         case stateMachineSafety = "state machine safety"
+        /// The voters change one at a time, and no id is given twice.
+        case membership
     }
 
     package let kind: Kind

@@ -32,6 +32,9 @@ extension StateMachine {
         return digest
     }
 
+    /// Checks the tables, counts and heaps of all keyspaces against each other; for checkers. Slow.
+    package func checkKeyspaces() { for keyspace in execution.keyspaces { keyspace.checkInvariants() } }
+
     /// The digest of what is replicated besides the keys.
     var headDigest: Digest {
         var digest = sessions.digest

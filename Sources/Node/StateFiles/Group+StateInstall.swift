@@ -46,6 +46,7 @@ extension Group {
     /// A file of its own state is of no use to a node that is about to get another state.
     func abandonForInstall() {
         guard let job = files.writing else { return }
+        meets("installUnderOwnFile")
         job.record.cancel()
         files.writing = nil
         files.toDiscard.append(job.writer.name)

@@ -80,6 +80,7 @@ extension Group {
 
     /// A state file can't be used: another one takes its place as soon as there is anything new.
     func noteDamage(to file: StateFile) {
+        meets("stateFileGivenUp")
         files.files.removeAll { $0 == file }
         files.unusable.append(file.name)
         files.isWanted = true
@@ -112,6 +113,7 @@ extension Group {
         let isBeingPublished = fetching.publication != nil && fetching.readBack == nil
         if let covered = fetching.coveredIndex, covered <= raft.commitIndex, !isBeingPublished {
             // Entries came after all, and further.
+            meets("fetchOvertaken")
             node.log(.info, "needs no state file any more")
             return endFetching()
         }
@@ -152,7 +154,10 @@ extension Group {
         }
         guard let fetching = files.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isWhole else { return }
         node.isTurnWanted = true
-        if piece.fileID == 0 { return fetchFailed("node \(peer) has not got it any more", retries: true) }
+        if piece.fileID == 0 {
+            meets("fetchedFileGone")
+            return fetchFailed("node \(peer) has not got it any more", retries: true)
+        }
         // What was asked for on behalf of an earlier attempt.
         guard piece.fileID == fetching.fileID || fetching.fileID == 0, piece.offset == fetching.received else { return }
         var isAhead = false

@@ -1,0 +1,40 @@
+import Base
+
+/// What the committed entries hold: the same on every member, and of the voters one at a time is changed (thesis, section 4.1).
+package struct CommittedContents: Sendable {
+    /// By index; nil where nobody showed the entry.
+    private var digests: [UInt64?] = []
+    /// The index of the first of them.
+    private var first: LogIndex?
+    /// The newest configuration, unless entries behind it were passed over.
+    private var configuration: Configuration?
+
+    package init() {}
+
+    /// `node` takes `entry` for committed.
+    package mutating func commits(_ node: NodeID, _ entry: Entry) throws(InvariantViolation) {
+        let first = self.first ?? entry.index
+        self.first = first
+        if entry.index < first { return }
+        let place = Int(entry.index.rawValue - first.rawValue)
+        let digest = entry.payload.withView { hash($0, seed: UInt64(entry.kind.rawValue)) }
+        if place < digests.count {
+            if let known = digests[place], known != digest {
+                throw InvariantViolation(
+                    .stateMachineSafety, "node \(node) has committed another content at index \(entry.index)")
+            }
+            digests[place] = digest
+            return
+        }
+        if place > digests.count { configuration = nil }
+        digests += repeatElement(nil, count: place - digests.count)
+        digests.append(digest)
+        guard entry.kind == .configuration, let next = Configuration(payload: entry.payload) else { return }
+        defer { configuration = next }
+        guard let last = configuration else { return }
+        if next.votersApart(from: last) > 1 {
+            throw InvariantViolation(.membership, "entry \(entry.index) changes more than one voter")
+        }
+        if next.newestID < last.newestID { throw InvariantViolation(.membership, "entry \(entry.index) gives an id again") }
+    }
+}
