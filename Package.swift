@@ -32,12 +32,18 @@ func library(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
     .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings + own)
 }
 
-func program(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = []) -> Target {
+/// For a program with one thread: the same object files, linked to the runtime's counting of references without atomic instructions.
+let oneThread = LinkerSetting.unsafeFlags(
+    ["retain", "release", "retain_n", "release_n", "bridgeObjectRetain", "bridgeObjectRelease"].flatMap {
+        ["-Xlinker", "--wrap=swift_\($0)", "-Xlinker", "--defsym=__wrap_swift_\($0)=swift_nonatomic_\($0)"]
+    }, .when(configuration: .release))
+
+func program(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency], _ own: [LinkerSetting] = []) -> Target {
     // The programs have the runtime inside: they run where no Swift is installed, and the server's calls to it need no way round
     // (SET with 50 clients: 1.04).
     .executableTarget(
         name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings,
-        linkerSettings: [linking])
+        linkerSettings: [linking] + own)
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -112,7 +118,7 @@ let package = Package(
             [
                 "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
                 "PlantedFaults", "Simulator",
-            ]),
+            ], [oneThread]),
 
         program(
             "kvfuzz", path: "Simulations/kvfuzz",

@@ -22,7 +22,7 @@ struct ServerConfiguration {
         case immutable
     }
 
-    struct Parameter {
+    struct Parameter: Sendable {
         let name: String
         var kind: Kind
         var value: String
@@ -58,8 +58,10 @@ struct ServerConfiguration {
     /// Whether the times of commands are counted.
     private(set) var tracksLatency = true
 
+    private static let initial = ParameterTable.all.ordered { $0.name < $1.name }
+
     init() {
-        parameters = ParameterTable.all.ordered { $0.name < $1.name }
+        parameters = Self.initial
         listenerLimits = OutputLimits(of: "pubsub", in: ParameterTable.outputLimits)
     }
 

@@ -49,7 +49,11 @@ package struct LinearizabilityChecker {
         var row: Int
         var digest: UInt64
 
-        func hash(into hasher: inout Hasher) { hasher.combine(digest) }
+        /// With the value: writes in different orders take the same commands, and would all share one chain.
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(digest)
+            hasher.combine(value)
+        }
     }
 
     let operations: [Operation]
