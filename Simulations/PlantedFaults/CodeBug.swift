@@ -110,6 +110,25 @@ package struct CodeBug: Sendable {
         .init(
             "sendToLeaving",
             "A member alone gets the entry that removes it: it neither campaigns nor votes, and a majority elects nobody."),
+        .init(
+            "handOverTooSoon",
+            "The heir of a leader is told to campaign before it has the whole log: it loses, and for a while nobody leads."),
+        .init(
+            "probeOnlyOnce",
+            "A probe without an answer is not sent again: after a failed read or installation a follower stays behind."),
+        .init(
+            "refusalPutsOffCampaign",
+            "A refused pre-vote starts the timer anew: a node with an old log keeps the others from electing a leader."),
+        .init("followerKeepsCache", "Only a leader holds its log cache to the limit: a follower has all of its log in memory."),
+        .init(
+            "slowVoterStaysNeeded",
+            "A voter whose answers are late stays the preferred one: one slow disk sets the pace of all writes."),
+        .init(
+            "stepBackByOne",
+            "A leader passes over the hint in a refusal: a follower that is far behind needs a round trip for each entry."),
+        .init(
+            "promoteUnready",
+            "A learner gets its vote before it has caught up: writes wait for it where it is needed for a majority."),
         // Storage.
         .init(
             "forgetHardState", "When segments are let go of, term and vote are not stated again: a node votes twice in a term."),
@@ -137,6 +156,16 @@ package struct CodeBug: Sendable {
         .init(
             "trustLastWrite",
             "Recovery takes a frame in the page cache for durable: a later power loss takes what was acknowledged."),
+        .init(
+            "forgetMemories",
+            "When segments are let go of, what is known of other nodes is not stated again: a wiped node is not noticed, and votes."
+        ),
+        .init(
+            "largeSegmentStays",
+            "A segment that was made for one large entry is never removed: the disk fills, and the node may not start again."),
+        .init(
+            "leftSegmentRecycled",
+            "A segment that could not be read is used again: new entries are written to the bad place of the disk."),
         // Node.
         .init("readOneEarly", "A read is served one entry too soon: it may miss a write that was answered before it."),
         .init(
@@ -195,6 +224,30 @@ package struct CodeBug: Sendable {
         .init(
             "newcomerByLength", "A deposed leader with a long log refuses a member that came meanwhile: a majority elects nobody."
         ),
+        .init(
+            "unfinishedFilesStay",
+            "What a crash left of a state file is not removed at the start: each such crash takes room on the disk for good."),
+        .init(
+            "givenUpFetchStays",
+            "The file of a fetch that was given up is not removed: it takes room on the disk while the node runs."),
+        .init(
+            "trimUnderFetch",
+            "The log behind a state file goes while a node fetches that file: under load it fetches one after the other."),
+        .init(
+            "logMarkStays",
+            "The log's growth is not counted anew behind a state file: the node writes one after the other without a pause."),
+        .init(
+            "replacedStateStays",
+            "A state that an installed one replaced is never freed: each installation costs the memory of a whole state."),
+        .init(
+            "audienceToldLate",
+            "Nodes whose clients were served hear of the commit with the next heartbeat: waiting clients and listeners are late."),
+        .init(
+            "cachesEndOnce",
+            "Clients that cache are told of the first time without a leader alone: at the next one they keep old values."),
+        .init(
+            "confirmUnsentHandover",
+            "All replies count as handed over when the first has left: what was popped for a slow client is lost with it."),
         // DistributedSnapshot.
         .init(
             "recordBehindMarker", "A channel is recorded behind its marker: a snapshot holds frames that were never sent in it."),
@@ -204,6 +257,12 @@ package struct CodeBug: Sendable {
         .init(
             "runsNotPassedOn",
             "A node does not tell the others of a newer run: what follows from it gets into a cut that lacks the cause."),
+        .init(
+            "brokenHoldStaysStrict",
+            "A snapshot whose replies were let go at the time limit still counts as strict: its cut is no point in time."),
+        .init(
+            "droppedPartKeepsBytes",
+            "A part that is given up does not give back the room of its recordings: in time no snapshot is complete."),
         // Database.
         .init("executeAgain", "Commands that are sent again are carried out again."),
         .init("seedOutlivesEntry", "Random commands go on with the generator that the last read left: nodes differ."),
@@ -240,5 +299,25 @@ package struct CodeBug: Sendable {
         .init(
             "watchOutlivesDeadline",
             "A watched key that is due and not removed yet counts as unchanged: EXEC goes through under an expired lock."),
+        .init(
+            "renameTellsNobody",
+            "The new name of a renamed or moved key does not count as changed: who waits for it waits on, who watches it wins."),
+        .init(
+            "swapSparesWatches",
+            "A watched key that SWAPDB brings into being counts as unchanged: EXEC goes through although the key is there now."),
+        .init(
+            "firstWatcherOnly",
+            "A change breaks only the first of those who watch a key: EXEC of the others goes through, and an update is lost."),
+        .init(
+            "loadedDeliveriesOne",
+            "A loaded stream has each pending entry as delivered once: XPENDING answers differently at that node."),
+        .init(
+            "watchedBytesLeak",
+            "Names that are watched no more still count against the limit: in time WATCH is refused, and not at every node."),
+        .init(
+            "firstDatabaseExpires",
+            "The first database with a deadline is taken for the one with the soonest: due keys of the others stay in memory."),
+        .init(
+            "piecesOutliveRun", "The front of a large command stays when its node begins a new run: every node keeps its memory."),
     ]
 }

@@ -149,7 +149,8 @@ package struct Progress: Sendable {
 
     /// Can be expected to answer the next append as fast as ever.
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
-        isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax && !isLate(now: now)
+        isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax
+            && (!isLate(now: now) || isPlanted("slowVoterStaysNeeded"))
     }
 
     private static let lateMin = Nanoseconds.milliseconds(4)

@@ -170,6 +170,7 @@ extension Raft {
             Message(
                 from: options.id, to: peer, term: isGranted ? campaignTerm : term,
                 body: .preVoteResponse(granted: isGranted)))
+        if isPlanted("refusalPutsOffCampaign"), !isGranted, role != .leader { electionDeadline = clock + electionDelay() }
         if isGranted, role == .follower {
             // Two members that lost the same leader should not meet: let this one have its try first.
             electionDeadline = max(electionDeadline, clock + options.lostLeaderDelayMax)

@@ -91,7 +91,7 @@ extension Raft {
         var near: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
             if let round = progress[position].learningRound, clock - round.began <= options.electionTimeoutMax {
-                if progress[position].matchIndex < round.goal { continue }
+                if progress[position].matchIndex < round.goal, !isPlanted("promoteUnready") { continue }
                 near = near ?? progress[position].peer
             }
             progress[position].learningRound = (log.lastIndex, clock)

@@ -197,7 +197,7 @@ extension Raft {
         case .replicate: break
         }
         let limit = min(hintIndex, previousIndex.previous)
-        let meeting = log.lastIndex(notAfter: limit, termAtMost: hintTerm)
+        let meeting = isPlanted("stepBackByOne") ? previousIndex.previous : log.lastIndex(notAfter: limit, termAtMost: hintTerm)
         progress[position].becomeProbe()
         progress[position].nextIndex = max(peer.matchIndex, meeting).next
         check(progress[position].nextIndex <= previousIndex, "a rejection moves the next index back")
@@ -266,7 +266,7 @@ extension Raft {
         let peer = progress[position]
         switch peer.state {
         case .probe:
-            if peer.probeSentAt.map({ clock - $0 >= options.resendAfter }) ?? true {
+            if peer.probeSentAt.map({ clock - $0 >= options.resendAfter && !isPlanted("probeOnlyOnce") }) ?? true {
                 sendProbe(to: position, bytesMax: 0)
                 return
             }

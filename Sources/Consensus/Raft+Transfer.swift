@@ -36,7 +36,7 @@ extension Raft {
     mutating func advanceTransfer() {
         guard let transfer, !transfer.isTold, let position = position(of: transfer.target) else { return }
         check(role == .leader, "only a leader hands leadership on")
-        guard progress[position].matchIndex == log.lastIndex else { return }
+        guard progress[position].matchIndex == log.lastIndex || isPlanted("handOverTooSoon") else { return }
         self.transfer?.isTold = true
         send(.timeoutNow, to: transfer.target)
     }

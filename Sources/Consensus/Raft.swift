@@ -214,6 +214,7 @@ package struct Raft: Sendable {
     // MARK: Parts
 
     private mutating func evictEntries() {
+        if isPlanted("followerKeepsCache"), role != .leader { return }
         var done = min(appliedIndex, durableIndex)
         log.evict(through: done, bytesMax: options.cacheBytesMax)
         if role == .leader { for position in progress.indices { done = min(done, progress[position].matchIndex) } }

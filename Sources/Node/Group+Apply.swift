@@ -54,7 +54,9 @@ extension Group {
     private func announceToAudience() {
         let deliveries = machine.execution.deliveries
         if deliveries.awaitedBy.isEmpty && deliveries.copyKeepers.isEmpty { return }
-        for node in deliveries.awaitedBy + deliveries.copyKeepers { raft.announceCommit(to: node) }
+        for node in deliveries.awaitedBy + deliveries.copyKeepers where !isPlanted("audienceToldLate") {
+            raft.announceCommit(to: node)
+        }
         deliveries.entriesApplied()
     }
 

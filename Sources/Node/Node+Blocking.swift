@@ -126,7 +126,7 @@ extension Node {
 
     /// Says what the replies hand over that have left. Others may wait behind them for as long as the client likes.
     func confirmHandovers(_ connection: ClientConnection) {
-        let left = connection.handovers.prefix { $0.end <= connection.output.passed }
+        let left = connection.handovers.prefix { $0.end <= connection.output.passed || isPlanted("confirmUnsentHandover") }
         if left.isEmpty { return }
         group.tell(.handedOver, left.map(\.number))
         connection.handovers.removeFirst(left.count)

@@ -15,7 +15,9 @@ extension Node {
             group.files.unusable.append(name)
         }
         while group.files.files.count > 2 { group.files.toDiscard.append(group.files.files.removeFirst().name) }
-        for name in states.unfinished { _ = log.emit(.remove(name: name), into: &effects.disk) }
+        for name in states.unfinished where !isPlanted("unfinishedFilesStay") {
+            _ = log.emit(.remove(name: name), into: &effects.disk)
+        }
         if let newest = group.files.newest {
             log(.notice, "state file through entry \(newest.index), \(newest.byteCount >> 10) KiB")
         }

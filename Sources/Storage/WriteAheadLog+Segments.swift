@@ -164,9 +164,11 @@ extension WriteAheadLog {
             isPlanted("recycleUnderRead") || !reads.contains(where: { $0.segment.number == oldest.number })
         {
             retired.removeFirst()
-            if oldest.number > leftThrough, oldest.byteCount == options.segmentBytes, spares.count < sparesMax {
+            if oldest.number > leftThrough || isPlanted("leftSegmentRecycled"), oldest.byteCount == options.segmentBytes,
+                spares.count < sparesMax
+            {
                 spares.append(SpareSegment(file: renamed(oldest, into: &operations), creation: nil))
-            } else {
+            } else if oldest.byteCount <= options.segmentBytes || !isPlanted("largeSegmentStays") {
                 let number = emit(.remove(name: oldest.name), into: &operations)
                 if oldest.number <= leftThrough { removals.append(number) }
             }

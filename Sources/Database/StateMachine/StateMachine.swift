@@ -226,7 +226,7 @@ package final class StateMachine {
             } else if session.incarnation < batch.incarnation {
                 sessions.begin(batch.owner, batch.incarnation)
                 runsBegun.append((batch.owner, batch.incarnation))
-                pieces.drop(batch.owner)
+                if !isPlanted("piecesOutliveRun") { pieces.drop(batch.owner) }
             }
         } else {
             sessions.begin(batch.owner, batch.incarnation)

@@ -58,7 +58,7 @@ final class WatchTable {
     func forgetKeys(_ watcher: Watcher) {
         for key in watcher.keys {
             let slot = key.name.withView { self.slot($0, key.database) }
-            byteCount -= key.name.count
+            if !isPlanted("watchedBytesLeak") { byteCount -= key.name.count }
             byKey[slot]?.removeAll { $0 === watcher }
             if byKey[slot]?.isEmpty ?? false { byKey[slot] = nil }
         }
@@ -85,6 +85,7 @@ final class WatchTable {
                 $0.database == database && $0.name.withView { $0.equals(name) } && isChange($0)
             }
             if isBroken { `break`(watcher) }
+            if isBroken && isPlanted("firstWatcherOnly") { return }
         }
     }
 

@@ -158,7 +158,7 @@ extension Group {
         files.writing = nil
         files.wrongInARow = 0
         files.failure = nil
-        files.logMark = job.logMark
+        if !isPlanted("logMarkStays") { files.logMark = job.logMark }
         files.changesAtSave = job.changes
         add(job.file)
         let took = node.now.instant - job.began
@@ -260,7 +260,9 @@ extension Group {
         through = min(
             through, files.files.count >= kept ? files.files[files.files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))
-        if node.now.instant < files.servedUntil, node.log.bytes(behind: files.servedIndex, of: id) < 4 * logBytesMax {
+        if node.now.instant < files.servedUntil, !isPlanted("trimUnderFetch"),
+            node.log.bytes(behind: files.servedIndex, of: id) < 4 * logBytesMax
+        {
             through = min(through, files.servedIndex)
         }
         guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }
@@ -273,7 +275,7 @@ extension Group {
 
     /// Frees some of a state that was replaced.
     private func freeRetired() {
-        guard let machine = files.retired.first else { return }
+        guard let machine = files.retired.first, !isPlanted("replacedStateStays") else { return }
         if machine.hasDropped {
             machine.freeDropped()
             node.isTurnWanted = true

@@ -248,6 +248,6 @@ extension Group {
     private func endFetching() {
         guard let fetching = files.fetching else { return }
         files.fetching = nil
-        if let writer = fetching.writer { files.toDiscard.append(writer.name) }
+        if let writer = fetching.writer, !isPlanted("givenUpFetchStays") { files.toDiscard.append(writer.name) }
     }
 }

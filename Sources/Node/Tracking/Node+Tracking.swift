@@ -150,7 +150,7 @@ extension Node {
     /// Without a leader this node hears of no changes: what its clients keep may be old, and after a while they are told.
     func endCachesWithoutLeader() {
         guard let since = group.leaderlessSince else {
-            caches.areOver = false
+            if !isPlanted("cachesEndOnce") { caches.areOver = false }
             return
         }
         if caches.areOver || caches.clientCount == 0 || now.instant - since < options.cachesWithoutLeader { return }
