@@ -231,9 +231,6 @@ package struct CodeBug: Sendable {
             "givenUpFetchStays",
             "The file of a fetch that was given up is not removed: it takes room on the disk while the node runs."),
         .init(
-            "trimUnderFetch",
-            "The log behind a state file goes while a node fetches that file: under load it fetches one after the other."),
-        .init(
             "logMarkStays",
             "The log's growth is not counted anew behind a state file: the node writes one after the other without a pause."),
         .init(

@@ -21,7 +21,9 @@ extension Node {
     func shutdownRequested() {
         if shutdown != nil { return }
         shutdown = ShutdownState(
-            deadline: now.instant + (group.files.logDamage == nil ? Node.shutdownGrace : Node.mendingGrace))
+            deadline: now.instant + (group.isAloneInMemory ? Node.mendingGrace : Node.shutdownGrace))
+        // The pause behind a file that failed may be longer than that.
+        if group.isAloneInMemory { group.files.retryAt = now.instant }
         log(.notice, "stopping: no new commands are taken, what is on its way is answered first")
         if group.raft.role == .leader, peers.contains(where: { openLink(to: $0.id) != nil }) {
             if case .started(let successor) = group.raft.transferLeadership(to: nil, now: now) {
@@ -35,7 +37,7 @@ extension Node {
     func continueShutdown() {
         guard let shutdown else { return }
         endRun()
-        if (!isAllAnswered || group.files.logDamage != nil) && now.instant < shutdown.deadline { return }
+        if (!isAllAnswered || group.isAloneInMemory) && now.instant < shutdown.deadline { return }
         if now.instant < shutdown.deadline {
             if !log.isIdle { return }
             if !shutdown.hasSealed {

@@ -71,6 +71,46 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":301\r\n" && call("GET new", machine, cluster) == "$1\r\n1\r\n")
     }
 
+    /// A node whose log begins behind its only state file. That one can't be read, and neither could the one that was to replace it.
+    private func withoutStateFile() throws -> (MiniCluster, MiniCluster.Machine) {
+        let cluster = try cluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        write(1...300, machine, cluster)
+        try damage(20, machine)
+        #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the log"))
+        cluster.run(milliseconds: 50)
+        try #require(machine.stateFiles.count == 1 && machine.node?.raft.baseIndex ?? .zero > .zero)
+        machine.disk.files[machine.stateFiles[0]]?[5_000] ^= 1
+        write(301...301, machine, cluster)
+        cluster.published = { machine, name in machine.disk.files[name]?[5_000] ^= 1 }
+        #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the state file"))
+        cluster.run(milliseconds: 200)
+        try #require(machine.lines.contains { $0.contains("a state file is not what was written") })
+        cluster.published = { _, _ in }
+        return (cluster, machine)
+    }
+
+    /// It waited for entries that were gone, and kept the log from being trimmed for as long as the node ran.
+    @Test func aReloadWaitsForAStateFileThatReachesTheLog() throws {
+        let (cluster, machine) = try withoutStateFile()
+        #expect(cluster.ask("DEBUG RELOAD NOSAVE", machine, milliseconds: 200) == "+OK\r\n")
+    }
+
+    /// The next try came when the log had grown by 64 MiB: until then the node could not start again, nor give its state to another.
+    @Test(arguments: [false, true])
+    func stateFilesAreWrittenUntilOneReachesTheLog(isStopped: Bool) throws {
+        let (cluster, machine) = try withoutStateFile()
+        #expect(call("KV.STATUS", machine, cluster).contains("that the log begins behind is damaged"))
+        if isStopped { machine.node?.handle(.shutdownRequested, now: cluster.now, into: &machine.effects) }
+        cluster.run(milliseconds: 10_200)
+        #expect(machine.exit == (isStopped ? 0 : nil))
+        cluster.crash(0)
+        try cluster.start(machine)
+        try #require(cluster.elect() == 0)
+        #expect(call("DBSIZE", machine, cluster) == ":301\r\n")
+    }
+
     /// Who is asked to stop finishes that first: the next start would be refused.
     @Test func anOrderlyStopWaitsForTheStateFile() throws {
         let cluster = try cluster(1)

@@ -28,11 +28,17 @@ extension Group {
 
     /// When a turn is needed for them although nothing happens.
     var stateFileDeadline: Instant {
-        guard files.isWanted || files.logDamage != nil, files.writing == nil, files.retryAt > node.now.instant else {
+        guard files.isWanted || isAloneInMemory, files.writing == nil, files.retryAt > node.now.instant else {
             return .never
         }
         return files.retryAt
     }
+
+    /// The log does not reach back to any state file, as the one that it did was found damaged: others can't be given the state.
+    var lacksFileForLog: Bool { files.newest?.index ?? .zero < raft.log.baseIndex }
+
+    /// The next start would not find all of the state. Files are written until it would, whatever becomes of them.
+    var isAloneInMemory: Bool { files.logDamage != nil || lacksFileForLog }
 
     /// How much the log may grow behind the newest state file. Nodes differ a little, so that they do not all write at once.
     var logBytesMax: Int {
@@ -41,13 +47,12 @@ extension Group {
     }
 
     private var isStateFileDue: Bool {
-        if (node.shutdown != nil && files.logDamage == nil) || files.fetching?.isWhole == true || node.now.instant < files.retryAt
-        {
+        if (node.shutdown != nil && !isAloneInMemory) || files.fetching?.isWhole == true || node.now.instant < files.retryAt {
             return false
         }
         guard machine.appliedIndex > files.newest?.index ?? .zero, !machine.isSuspended else { return false }
         if isGivenUp(from: machine.appliedIndex) { return false }
-        return files.isWanted || needsFileToMendLog || node.log.writtenBytes - files.logMark > logBytesMax
+        return files.isWanted || lacksFileForLog || needsFileToMendLog || node.log.writtenBytes - files.logMark > logBytesMax
     }
 
     /// Whether a file that was given up is still to be removed, though another one may get its name: one that ends with this entry, or a later one.
@@ -260,9 +265,7 @@ extension Group {
         through = min(
             through, files.files.count >= kept ? files.files[files.files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))
-        if node.now.instant < files.servedUntil, !isPlanted("trimUnderFetch"),
-            node.log.bytes(behind: files.servedIndex, of: id) < 4 * logBytesMax
-        {
+        if node.now.instant < files.servedUntil, node.log.bytes(behind: files.servedIndex, of: id) < 4 * logBytesMax {
             through = min(through, files.servedIndex)
         }
         guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }
