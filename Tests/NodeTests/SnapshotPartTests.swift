@@ -184,6 +184,21 @@ import Testing
         #expect(throws: StorageError.self) { try load(part, cluster, node: NodeID(2)) }
     }
 
+    @Test func aManifestThatAStartCannotReadGoesWithItsPart() throws {
+        let cluster = try MiniCluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        let id = try take(cluster, machine)
+        let name = SnapshotFile.manifest(id).name
+        cluster.crash(0)
+        machine.disk.files[name]?[40] ^= 1
+        try cluster.start(machine)
+        try #require(cluster.elect() == 0)
+        #expect(machine.disk.files[name] != nil && machine.node?.archive[id]?.manifestBytes == nil)
+        for _ in 0..<SnapshotFile.keptMax { _ = try take(cluster, machine) }
+        #expect(machine.disk.files[name] == nil && machine.disk.files[SnapshotFile.part(id).name] == nil)
+    }
+
     /// Files whose every checksum is right, made of sections that do not belong together.
     @Test func sectionsThatDoNotBelongTogetherAreRefused() throws {
         let cluster = try MiniCluster(3)

@@ -14,12 +14,19 @@ struct SnapshotArchive {
         /// Sizes of the files that are on the disk, in bytes; nil where there is none.
         var partBytes: Int?
         var manifestBytes: Int?
+        /// There is a manifest that can't be read. It is given to nobody, and goes when the others do.
+        var hasDamagedManifest = false
         /// On the initiator.
         var manifest: SnapshotManifest?
         /// Nil: open, or of an earlier run of a node that did not begin it.
         var outcome: SnapshotOutcome?
         /// Found on the disk.
         var isOfEarlierRun = false
+
+        var files: [FileName] {
+            (partBytes == nil ? [] : [SnapshotFile.part(id).name])
+                + (manifestBytes == nil && !hasDamagedManifest ? [] : [SnapshotFile.manifest(id).name])
+        }
 
         var isOver: Bool { outcome != nil || isOfEarlierRun }
     }
@@ -44,8 +51,11 @@ struct SnapshotArchive {
                 addIfNew(id, now)
                 change(id) { $0.partBytes = size(name) }
             case .manifest(let id):
-                guard let found = manifest(name), found.id == id else { continue }
                 addIfNew(id, now)
+                guard let found = manifest(name), found.id == id else {
+                    change(id) { $0.hasDamagedManifest = true }
+                    continue
+                }
                 change(id) {
                     $0.manifestBytes = size(name)
                     $0.manifest = found
@@ -104,12 +114,11 @@ struct SnapshotArchive {
     }
 
     private mutating func dropFiles(_ id: SnapshotID) {
-        guard let item = self[id] else { return }
-        if item.partBytes != nil { toDiscard.append(SnapshotFile.part(id).name) }
-        if item.manifestBytes != nil { toDiscard.append(SnapshotFile.manifest(id).name) }
+        toDiscard += self[id]?.files ?? []
         change(id) {
             $0.partBytes = nil
             $0.manifestBytes = nil
+            $0.hasDamagedManifest = false
         }
     }
 
@@ -125,7 +134,7 @@ struct SnapshotArchive {
     /// Keeps to the limits: drops the files of old ones that are over, then forgets the oldest that are over.
     private mutating func trim() {
         var kept = 0
-        for item in items.reversed() where item.isOver && (item.partBytes != nil || item.manifestBytes != nil) {
+        for item in items.reversed() where item.isOver && !item.files.isEmpty {
             kept += 1
             if kept > SnapshotFile.keptMax { dropFiles(item.id) }
         }
