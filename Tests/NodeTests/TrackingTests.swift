@@ -202,6 +202,18 @@ import Testing
         #expect(scene.hear() == "")
     }
 
+    /// A read that had its confirmation may wait for a slow client until all were told to keep nothing.
+    @Test func whatIsReadAfterThatIsNotKeptEither() throws {
+        let scene = try Scene()
+        scene.write("SETRANGE large \(2 << 20) x")
+        scene.cluster.deaf = [scene.reader.rawValue]
+        _ = scene.read("GET large\r\nGET a")
+        scene.cluster.silent = [0]
+        scene.cluster.run(milliseconds: 3500)
+        scene.cluster.hear(scene.reader, scene.here)
+        #expect(scene.hear().suffix(60).hasSuffix(">2 $10 invalidate _ _ >2 $10 invalidate _ "))
+    }
+
     /// What a transaction changes before it reads a key is no news to its client; a flush is news once, whatever was there.
     @Test func transactionsAndFlushes() throws {
         let scene = try Scene()

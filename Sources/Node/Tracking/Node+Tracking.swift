@@ -9,6 +9,8 @@ import RESP
 extension Node {
     /// Notes the keys that a command of a tracking client is about to read.
     func noteKeysRead(_ tracking: ClientTracking, _ connection: ClientConnection, _ command: Command, _ arguments: Arguments) {
+        // What was confirmed under the last leader may be answered long after it: then its client is told once more.
+        if !isPlanted("cachesEndOnce") { caches.areOver = false }
         if !Node.reads(command) || !tracking.notesKeys { return }
         let changes = ownTransaction == nil ? nil : group.machine.execution.deliveries.list.count
         noteKeys(connection, command, arguments, behind: changes)
