@@ -140,17 +140,16 @@ package struct Progress: Sendable {
         check(nextIndex > matchIndex, "what is sent next lies after what is known to match")
     }
 
-    /// An append in flight has waited for its acknowledgement a few times longer than usual.
-    func isLate(now: Instant) -> Bool {
-        guard let oldest = inFlight.first else { return false }
-        let patience = min(max(usualDelay.rawValue * 4, Self.lateMin.rawValue), Self.lateMax.rawValue)
-        return (now - oldest.sentAt).rawValue > patience
+    /// From when an append in flight has waited for its acknowledgement a few times longer than usual.
+    var lateAt: Instant {
+        guard let oldest = inFlight.first else { return .never }
+        return oldest.sentAt + Nanoseconds(min(max(usualDelay.rawValue * 4, Self.lateMin.rawValue), Self.lateMax.rawValue) + 1)
     }
 
     /// Can be expected to answer the next append as fast as ever.
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
         isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax
-            && (!isLate(now: now) || isPlanted("slowVoterStaysNeeded"))
+            && (now < lateAt || isPlanted("slowVoterStaysNeeded"))
     }
 
     private static let lateMin = Nanoseconds.milliseconds(4)

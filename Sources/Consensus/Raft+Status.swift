@@ -34,6 +34,8 @@ extension Raft {
         if reads.isFlying, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
         for peer in progress {
             if let due = gatherDeadline(of: peer) { deadline = min(deadline, due) }
+            // Then another voter takes its place: until then the owner may hold entries back for its window.
+            if options.thrifty, peer.isNeeded, peer.lateAt > clock { deadline = min(deadline, peer.lateAt) }
         }
         return deadline
     }

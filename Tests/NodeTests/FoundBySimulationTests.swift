@@ -31,6 +31,21 @@ import Testing
         }
     }
 
+    /// The second write was held back for the window of a voter that was late, and only the next heartbeat looked at the time.
+    @Test(arguments: [1, 2])
+    func aWriteDoesNotWaitForAHeartbeatWhereOneDiskStalls(distance: Int) throws {
+        let cluster = try MiniCluster(3) {
+            ($0.raft.electionTimeoutMin, $0.raft.electionTimeoutMax) = (.milliseconds(1_000), .milliseconds(1_500))
+            $0.raft.heartbeatInterval = .milliseconds(400)
+        }
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        cluster.run(milliseconds: 20)
+        cluster.holds = { machine, _ in machine === cluster.machines[(leader + distance) % 3] }
+        #expect(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 4) == ":1\r\n")
+        #expect(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 25) == ":2\r\n")
+    }
+
     @Test func whatTheAnnouncementOfACommitNeedsFromDiskIsRead() throws {
         // With no room in the log cache the follower's entries have to be read back when its commit is announced.
         let cluster = try MiniCluster(3) {
