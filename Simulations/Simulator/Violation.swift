@@ -45,8 +45,10 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case reply
         /// After everything has healed, every command is answered within the bound.
         case liveness
-        /// What could be on its way is: a leader fills the windows of the peers that it needs.
+        /// What could be on its way is, and no work is done for nothing.
         case throughput
+        /// Where nothing fails, nobody waits for a timer or for a slow minority.
+        case latency
         /// After everything has healed and the clients are silent, all nodes reach the same state.
         case convergence
         /// A node asks its disk only for what the contract allows.

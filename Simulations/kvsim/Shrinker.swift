@@ -21,7 +21,7 @@ struct Shrinker {
         let left = Omission.all.filter { $0.isIn(shrinker.options) }.map(\.name)
         tell("\nsmallest: kvsim \(request.first)\(shrinker.request.shape)\n")
         tell(
-            "it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", ")); \(last.timeline.faults) faults strike\n\n"
+            "it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", ")); \(last.timeline.faults) faults strike in it\n\n"
         )
         tell((last.timeline.lines + [""] + last.report.prefix(2)).joined(separator: "\n") + "\n")
         return 1

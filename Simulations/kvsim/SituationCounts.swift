@@ -19,9 +19,10 @@ struct SituationCounts {
     /// Those that no run met.
     var missing: [CoverageMark] { CoverageMark.all.filter { runs[$0.name] == nil } }
 
-    var summary: String {
+    /// - Parameter explains: with a line for each that was never met.
+    func summary(explains: Bool) -> String {
         let met = runs.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map { "\($0.key) \($0.value)" }
         return "\(met.count) of \(CoverageMark.all.count) situations met, in so many runs: " + met.joined(separator: ", ")
-            + missing.map { "\n  never \($0.name): \($0.meaning)" }.joined()
+            + (explains ? missing : []).map { "\n  never \($0.name): \($0.meaning)" }.joined()
     }
 }

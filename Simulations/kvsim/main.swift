@@ -116,11 +116,12 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     }
     if let fault = request.fault { return judge(outcome, fault) }
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
-    if CodeFault.areBuiltIn && request.count > 1 { complain("kvsim: \(outcome.situations.summary)\n") }
+    // So many seeds meet every form and situation many times, where nothing keeps them from it.
+    let isLong = outcome.seeds >= 1000 && request.shape.isEmpty
+    if CodeFault.areBuiltIn && request.count > 1 { complain("kvsim: \(outcome.situations.summary(explains: isLong))\n") }
     if outcome.failures.isEmpty {
         complain("kvsim: \(outcome.runs), all good\n")
-        // So many seeds meet every form many times, where nothing keeps them from it.
-        if outcome.seeds < 1000 || !request.shape.isEmpty { return 0 }
+        if !isLong { return 0 }
         if outcome.forms.missing.isEmpty && (!CodeFault.areBuiltIn || outcome.situations.missing.isEmpty) { return 0 }
         complain("kvsim: something was never met: the generators lack what leads there\n")
         return 1
@@ -164,6 +165,9 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
         return fail("several seeds begin at 2^63 at most", usageExitCode)
     }
     if request.fork != 0 && request.variant == 0 { return fail("--fork needs a --variant to go on with", usageExitCode) }
+    if request.historyForm != .commands && request.historyPath == nil {
+        return fail("--history-form needs --history, which names the file", usageExitCode)
+    }
     if request.isQuiet && (request.crowd || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster has neither a crowd nor a planted bug", usageExitCode)
     }

@@ -7,8 +7,10 @@ package struct FrameContents {
 
     package init(of identity: NodeIdentity) { secret = LogSecret(salt: identity.salt) }
 
-    /// Reports the entries and hard states in `block`, in order; nothing where it is no frame of this log.
-    package func read(_ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void) {
+    /// Reports the entries, hard states and memories of other nodes in `block`, in order; nothing where it is no frame of this log.
+    package func read(
+        _ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void, memory: (PeerMemory) -> Void
+    ) {
         guard let frame = FrameHeader.decode(block, secret: secret), frame.totalBytes <= block.count else { return }
         var offset = LogFormat.frameHeaderBytes
         let end = offset + frame.byteCount
@@ -17,6 +19,10 @@ package struct FrameContents {
             if record.type == .hardState {
                 hardState(
                     HardState(term: Term(record.term), vote: record.index == 0 ? nil : NodeID(UInt32(clamping: record.index))))
+            }
+            if record.type == .peer {
+                let payload = block.slice(offset + LogFormat.recordHeaderBytes, record.payloadBytes)
+                PeerMemory(run: record.index, term: record.term, payload: payload).map(memory)
             }
             offset += record.totalBytes
         }

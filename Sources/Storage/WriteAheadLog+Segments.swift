@@ -23,6 +23,9 @@ extension WriteAheadLog {
         return bytes
     }
 
+    /// The files of a log that is idle, for checkers.
+    package var fileNames: [FileName] { (segments + spares.map(\.file) + retired).map(\.name) }
+
     /// Makes sure that `frame` fits behind `position` of the last segment, taking the next segment into use if need be.
     ///
     /// - Returns: false when that segment is not ready yet (it is asked for).

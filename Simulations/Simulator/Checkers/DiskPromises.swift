@@ -13,11 +13,18 @@ final class DiskPromises {
     private var votes: [HardState] = []
     /// As written last.
     private(set) var hardState = HardState(term: .zero)
+    /// What this run has written last of each other node.
+    private(set) var memories: [PeerMemory] = []
+    /// Bytes of all writes to the log.
+    private(set) var writtenBytes = 0
 
     init(of identity: NodeIdentity) { frames = FrameContents(of: identity) }
 
     /// A write has become durable.
-    func written(_ block: ByteView) { frames.read(block, entry: { note($0, $1) }, hardState: { note($0) }) }
+    func written(_ block: ByteView) {
+        writtenBytes += block.count
+        frames.read(block, entry: { note($0, $1) }, hardState: { note($0) }, memory: { note($0) })
+    }
 
     /// What a start has found: a disk may come with a log, and a torn write may have all of its blocks.
     func recovered(_ raft: Raft) {
@@ -25,7 +32,7 @@ final class DiskPromises {
         present = zip(runs, runs.dropFirst().map(\.first.previous) + [raft.lastIndex]).map { ($0.term, $0.first, $1) }
         for run in present { extend(run.term, to: run.last) }
         if raft.vote != nil { votes.append(HardState(term: raft.term, vote: raft.vote)) }
-        hardState = HardState(term: .zero)
+        (hardState, memories) = (HardState(term: .zero), [])
     }
 
     func has(_ index: LogIndex, of term: Term) -> Bool { present.last { $0.term == term }.map { $0.last >= index } ?? false }
@@ -49,6 +56,11 @@ final class DiskPromises {
     private func extend(_ term: Term, to index: LogIndex) {
         guard let place = reach.lastIndex(where: { $0.term == term }) else { return reach.append((term, index)) }
         reach[place].index = max(reach[place].index, index)
+    }
+
+    private func note(_ memory: PeerMemory) {
+        memories.removeAll { $0.node == memory.node }
+        memories.append(memory)
     }
 
     private func note(_ state: HardState) {

@@ -97,6 +97,8 @@ package struct LinearizabilityChecker {
     private var fewestLeft = Int.max
     private var bestValue = KeyValue.absent
     private var bestBlocker = 0
+    /// A later command that has found the value which the blocker would change.
+    private var bestWitness: Int?
 
     /// Checks the operations on one key.
     ///
@@ -320,6 +322,13 @@ package struct LinearizabilityChecker {
         fewestLeft = answeredLeft
         bestValue = value
         bestBlocker = entry / 2
+        bestWitness = nil
+        guard isProtected(bestBlocker), value.step(operations[bestBlocker].command, reply: replies[bestBlocker]).isLegal else {
+            return
+        }
+        bestWitness = operations.indices.last {
+            $0 != bestBlocker && !isTaken($0) && values.needed[$0] >= 0 && findsWhatItNeeds($0)
+        }
     }
 
     private var explanation: String {
@@ -330,8 +339,11 @@ package struct LinearizabilityChecker {
         }
         let answered = operations.count - unknowns.count
         var text = "no order of the commands fits their replies. At best \(answered - fewestLeft) of \(answered) commands fit, "
-        text += "the key then holds \(bestValue), and this one does not fit any more: \(blocker). At the same time ran: "
-        text += around.prefix(12).map { $0.element.description }.joined(separator: "; ")
+        text += "the key then holds \(bestValue), and this one does not fit any more: \(blocker)"
+        if let bestWitness { text += ". It would change what this one has still found: \(operations[bestWitness])" }
+        if !around.isEmpty {
+            text += ". At the same time ran: " + around.prefix(12).map(\.element.description).joined(separator: "; ")
+        }
         let before = operations.filter { ($0.returned ?? .max) < blocker.invoked }.suffix(4)
         return text + ". Before: " + before.map(\.description).joined(separator: "; ")
     }

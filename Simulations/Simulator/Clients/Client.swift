@@ -129,8 +129,8 @@ final class Client {
     var bank = BankState()
     /// What it knows of its counter.
     var stream = StreamState()
-    /// It has seen the key that it watches.
-    var holdsLease = false
+    /// The key that it watches, and what it has seen there.
+    var watched: (key: String, value: Reply)?
     /// Who it is logged in as.
     var visit = Visit()
     /// What it listens to, by channel, and when it asked to leave last.

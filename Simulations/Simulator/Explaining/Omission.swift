@@ -27,7 +27,8 @@ package struct Omission: Sendable {
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
         setting("coincidences", \.coincidesOneIn, 0), setting("ambushes", \.lurksOneIn, 0),
         setting("guests", \.guestCount, 0), setting("wrapping", \.wrapsDrawn, false),
-        setting("jugglers", \.jugglerCount, 0), setting("quitting", \.clientsQuit, false),
+        setting("slowWaiters", \.hasSlowConsumers, false), setting("jugglers", \.jugglerCount, 0),
+        setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("otherClients", \.clientCount, 1),
     ]

@@ -38,6 +38,7 @@ package struct Timeline {
         if words[2] == "fault:" { faults += 1 }
         guard words[2] == "node", words.count > 4, let node = Int(words[3]), (1...64).contains(node) else {
             if words[2] == "client" { ofClients = ofClients.suffix(2 * Timeline.eventsMax - 1) + [line] }
+            if words[2] == "violation:" { addRow(words[0], lanes, String(text.prefix(110))) }
             if ["fault:", "blocked:", "phase:", "members", "the"].contains(words[2]) { addRow(words[0], lanes, text) }
             return
         }
@@ -69,7 +70,9 @@ package struct Timeline {
 
     /// Time goes down, and each node has a column.
     package var lines: [String] {
-        if let inner = inner.first { return ["the cluster that goes on from a cut of this run:"] + inner.lines }
+        if let inner = inner.first {
+            return ["a cluster that goes on from a cut of this run, with faults of its own:"] + inner.lines
+        }
         func pad(_ text: some StringProtocol, _ width: Int) -> String {
             String(repeating: " ", count: max(0, width - text.count)) + text
         }

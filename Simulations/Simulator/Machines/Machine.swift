@@ -58,6 +58,8 @@ final class Machine {
     var busyUntil = Instant(nanoseconds: 0)
     /// The node does not run until then.
     var pausedUntil = Instant(nanoseconds: 0)
+    /// In a run that is timed, its disk is slow until then.
+    var slowUntil = Instant(nanoseconds: 0)
     /// The earliest scheduled look at the node's deadline.
     var wakeAt = Instant.never
     /// Turns in a row that had no input and whose deadline had passed again at their end.

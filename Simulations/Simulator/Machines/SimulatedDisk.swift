@@ -75,6 +75,8 @@ package final class SimulatedDisk {
     package var losesFilesOneIn: UInt64 = 0
     /// The files of which that is so, as long as there are any.
     var lost: Set<FileName> = []
+    /// The first segment of which this run of the node could not read something.
+    private var unreadable: SimulatedFile?
     /// Who hears of every durable byte.
     package var trace = TraceHash(seed: 0)
 
@@ -223,7 +225,10 @@ package final class SimulatedDisk {
         if case .read(let name, let offset, let count) = pending.operation.action {
             try demandBlocks(name: name, offset: offset, count: count)
             guard let file = files[name] else { throw missing(name) }
-            if speed.failedReadsOneIn > 0, random.chance(1, in: speed.failedReadsOneIn) { return .unreadable(number: number) }
+            if speed.failedReadsOneIn > 0, random.chance(1, in: speed.failedReadsOneIn) {
+                if unreadable == nil, name.text.hasPrefix("log-") { unreadable = file }
+                return .unreadable(number: number)
+            }
             return .read(number: number, bytes: Array(file.bytes[offset..<offset + count]))
         }
         try carryOut(pending)
@@ -248,6 +253,7 @@ package final class SimulatedDisk {
             trace.add(pending.digest)
         case .rename(let from, let to):
             guard let file = files.removeValue(forKey: from) else { throw missing(from) }
+            try demand(file !== unreadable, "\(from) could not be read, and is used again as \(to)")
             files[to] = file
         case .remove(let name):
             if files.removeValue(forKey: name) == nil { throw missing(name) }
@@ -271,6 +277,7 @@ package final class SimulatedDisk {
 
     /// Forgets what was on its way, after a crash took its toll of it.
     func forgetPending() {
+        unreadable = nil
         ordered.removeAll()
         beside.removeAll()
         growing.removeAll()

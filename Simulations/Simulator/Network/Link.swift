@@ -36,9 +36,9 @@ final class Link {
     /// Pipe 0 carries what side 0 sends.
     var pipes = [Pipe(), Pipe()]
     /// The usual delay of a chunk.
-    let delay: Nanoseconds
+    var delay: Nanoseconds
     /// Bytes in flight above which a pipe takes no more.
-    let capacity: Int
+    var capacity: Int
     /// The client has asked the node to close this connection behind its replies.
     var hasQuit = false
     /// The users that it has tried to log in as (`Simulation+Users`).

@@ -33,6 +33,8 @@ enum Event: Sendable {
     case heal(partition: UInt64)
     /// A disk or the network is as fast as usual again.
     case diskRecovers(machine: Int)
+    /// It is this disk's turn to be the slow one.
+    case diskSlows(machine: Int)
     /// A full disk has room again.
     case diskHasRoom(machine: Int)
     case networkRecovers

@@ -23,6 +23,10 @@ extension RunOptions {
         clientsQuit = company.chance(1, in: 3)
         cachesWrites = company.chance(1, in: 2)
         rushesChanges = changesMembers && company.chance(1, in: 2)
+        var late = RandomGenerator(seed: seed ^ 0x6C61_7465)
+        hasSlowConsumers = late.chance(1, in: 2)
+        cachesWithoutLeader = .milliseconds(late.choice(of: [20, 20, 1_000]))
+        if faultWeights.isEmpty, late.chance(2, in: 3) { drawTimed(&late) }
         if faultWeights.isEmpty || degree == 0 { return }
         if degree >= 2 {
             drawStorm(&random)
@@ -47,6 +51,8 @@ extension RunOptions {
         let isSparse = company.chance(1, in: changesMembers ? 3 : 12)
         if isSparse { drawSparse(&company) }
         disk.failedReadsOneIn = company.choice(of: [0, 0, 0, 40])
+        // The next try comes before the run counts as stuck.
+        if disk.failedReadsOneIn > 0 { stateFiles.retryDelay = min(stateFiles.retryDelay, .milliseconds(500)) }
         // Logs that differ, where logs are shortest.
         if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.strandLeader, 4 * weight)) }
         if isSparse || degree >= 2 && stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .strandLeader }) {
@@ -59,6 +65,23 @@ extension RunOptions {
             // One by one, with a new segment for every third, hundreds of them take a slow disk longer than a run may stand still.
             raft.appendBytesMax = max(raft.appendBytesMax, 4096)
         }
+    }
+
+    /// Nothing fails, machines are fast and timers slow: whoever waits for a timer, or for the one slow disk, is late.
+    private mutating func drawTimed(_ random: inout RandomGenerator) {
+        promptness = .milliseconds(50)
+        hasSlowDisk = random.chance(1, in: 2)
+        raft = RaftOptions(id: raft.id)
+        (raft.electionTimeoutMin, raft.electionTimeoutMax) = (.milliseconds(1_000), .milliseconds(1_500))
+        raft.heartbeatInterval = .milliseconds(400)
+        (limits, stateFiles, log) = (NodeLimits(), StateFileOptions(), LogOptions(segmentBytes: 256 * 4096))
+        let quick = Nanoseconds.microseconds(50)...Nanoseconds.microseconds(200)
+        (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
+        (writesInline, lateOneIn, capacity) = (writesInline && !hasSlowDisk, 1 << 60, 1 << 20)
+        drawCrowd([.workers, .listeners])
+        // What these ask for takes its time.
+        (generatorCount, streamerCount, bankerCount, jugglerCount, takesSnapshots, hasSlowConsumers) = (0, 0, 0, 0, false, false)
+        (clientCount, thinkTime) = (3, .milliseconds(20))
     }
 
     /// Hardly any work: what is stuck is not set going by the next command, and logs differ by more than they grow.

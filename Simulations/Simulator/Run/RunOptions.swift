@@ -114,6 +114,13 @@ package struct RunOptions: Sendable {
     package var scriptStretch = NodeOptions.usualScriptStretch
     /// When the clients of a silent node are passed over.
     package var absentAfter = Nanoseconds.milliseconds(2_000)
+    /// When clients that keep what they have read are told that their node has no leader.
+    var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
+    /// Some of those who wait for elements have narrow and slow connections.
+    var hasSlowConsumers = false
+    /// In a run that is timed: how long a reply or a message may take, and whether one disk at a time takes longer than that.
+    var promptness: Nanoseconds?
+    var hasSlowDisk = false
     /// How long a client waits for a reply before it gives the connection up; some never do.
     package var patience: ClosedRange<Nanoseconds>
 

@@ -36,6 +36,9 @@ extension Simulation {
     /// Sets the client's timer, and makes earlier ones void.
     func schedule(_ client: Client, after span: Nanoseconds) {
         client.epoch += 1
+        // Between the entries of a timed run there are pauses: else the next one would hide what waits for a timer.
+        let isLeisurely = options.promptness != nil && phase == .safety
+        let span = isLeisurely ? min(Nanoseconds(span.rawValue * 30), .milliseconds(2_000)) : span
         queue.schedule(.client(client.index, epoch: client.epoch), at: time + span)
     }
 
@@ -82,7 +85,11 @@ extension Simulation {
         client.connection = connectionCount
         client.reader = ReplyReader()
         client.heldReply = nil
-        if case .consumer = client.role { link.use = .waits }
+        if case .consumer = client.role {
+            link.use = .waits
+            // Its replies leave a few bytes at a time, so that connections end and nodes go down in the middle of them.
+            if options.hasSlowConsumers, client.index % 3 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
+        }
         if case .listener = client.role { link.use = .listens }
         note("client \(client.index) connects to node \(machine.id), connection \(link.number)")
         post(.clientOpened(link), to: machine)
@@ -121,7 +128,7 @@ extension Simulation {
         loseListening(client)
         client.kept.values.removeAll()
         client.visit = Visit()
-        client.holdsLease = false
+        client.watched = nil
         client.link = nil
         client.epoch += 1
     }
@@ -256,6 +263,7 @@ extension Simulation {
     private func sendDrawn(_ client: Client, _ buffer: ByteBuffer) {
         // As the state is, or from the newest state file and the log behind it.
         if client.random.chance(1, in: 60) {
+            savesAsked += 1
             send(
                 client.random.chance(1, in: 4) ? ["DEBUG", "RELOAD"] : ["DEBUG", "RELOAD", "NOSAVE"], .selfCheck, client, buffer)
         }
@@ -266,6 +274,7 @@ extension Simulation {
             send([Array("SET".utf8), Array("ballast:\(client.random.index(below: 3))".utf8), value], .any, client, buffer)
         }
         if options.asksForSaves, client.random.chance(1, in: 30) {
+            savesAsked += 1
             send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, client, buffer)
         }
         let isTransaction = options.wrapsDrawn && client.random.chance(1, in: 4)

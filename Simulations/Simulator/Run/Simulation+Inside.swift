@@ -23,6 +23,7 @@ struct Inside {
     var heardAt = [Instant](repeating: Instant(nanoseconds: 0), count: 64)
     var listensSince = Instant.never
     var hasSpoken = false
+    var spending = Spending()
     /// It has no vote, and its disk says so.
     var isReturning = false
 
@@ -55,6 +56,7 @@ extension Simulation {
         try judgeVote(machine, raft)
         if raft.role == .leader { try judgeLeader(machine, raft) }
         try judgeReads(machine, node)
+        try judgeBudgets(machine, node, raft)
         if options.changesMembers { try judgeMembers(machine, raft) }
     }
 
@@ -179,16 +181,22 @@ extension Simulation {
 
     /// A start finds all that the run before had on its disk, unless the disk has lost something.
     func judgeStart(_ machine: Machine) throws(Violation) {
-        guard let raft = machine.node?.raft, let promises = machine.disk.promises else { return }
-        let (written, durable) = (promises.hardState, machine.inside.durable)
+        guard let node = machine.node, let promises = machine.disk.promises else { return }
+        let (raft, written, memories, durable) = (node.raft, promises.hardState, promises.memories, machine.inside.durable)
         if machine.inside.isReturning, !raft.isReturning, !machine.isSpoiled {
             throw Violation(.vote, "node \(machine.id) had come back with less, and a restart gives it its vote again")
         }
         promises.recovered(raft)
         machine.inside = Inside(hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.inside.campaigns)
+        machine.inside.spending.logBytesAtStart = promises.writtenBytes
         if machine.hasForgotten || machine.isSpoiled { return }
         if raft.term < written.term || raft.term == written.term && written.vote != nil && raft.vote != written.vote {
             throw Violation(.durability, "node \(machine.id) had written \(written), and starts with \(machine.inside.hardState)")
+        }
+        for memory in memories {
+            let found = node.memory(of: memory.node)
+            if found.run >= memory.run && found.votedIn >= memory.votedIn { continue }
+            throw Violation(.durability, "node \(machine.id) had written \(memory), and starts with \(found)")
         }
         // A log that a state file has emptied was of another history.
         if raft.baseIndex > .zero, raft.lastIndex == raft.baseIndex { return }

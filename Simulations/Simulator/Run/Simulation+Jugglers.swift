@@ -8,12 +8,13 @@ enum JugglingStep {
     case pop(Int)
     /// A database's tag, and its queue.
     case audit
-    /// A key that is about to expire, read behind WATCH; and the transaction that depends on it.
-    case lease, underLease
+    /// A key that is read behind WATCH; and the transaction that depends on it, with what it was.
+    case watched(String)
+    case underWatch(Reply)
 }
 
 /// Jugglers use features together that the other clients use one by one: they wait under KV.ONCE with the same ids, swap the databases that they
-/// wait in, and watch keys that expire.
+/// wait in, and watch keys that expire, come and go.
 extension Simulation {
     static let juggledDatabase = 5
 
@@ -29,8 +30,12 @@ extension Simulation {
             for command in ["MULTI"] + commands { send(command, .queued) }
             send("EXEC", .juggling(step))
         }
-        if client.holdsLease { return transaction(["GET \(lease)"], .underLease) }
-        let choice = client.random.index(below: 8)
+        func watch(_ key: String) {
+            send("WATCH \(key)", .setup)
+            send("GET \(key)", .juggling(.watched(key)))
+        }
+        if let (key, value) = client.watched { return transaction(["GET \(key)"], .underWatch(value)) }
+        let choice = client.random.index(below: 11)
         if choice < 5 { transaction(["GET \(tag)", "LRANGE \(queue) 0 9"], .audit) }
         switch choice {
         case 0...2:
@@ -48,16 +53,19 @@ extension Simulation {
             if let idle, phase == .safety {
                 interject([["SWAPDB", "\(Simulation.juggledDatabase)", "\(Simulation.juggledDatabase + 1)"]], idle)
             }
-        default:
+        case 7:
             send("SET \(lease) held PX \(1 + client.random.index(below: 40))", .any)
-            send("WATCH \(lease)", .setup)
-            send("GET \(lease)", .juggling(.lease))
+            watch(lease)
+        case 8:
+            let flag = ownName("flag")
+            send(client.random.chance(1, in: 2) ? "SET \(flag) \(client.nextToken())" : "DEL \(flag)", .any)
+        default: watch(ownName("flag"))
         }
     }
 
     func takeJuggling(_ step: JugglingStep, _ reply: Reply, _ client: Client) throws(Violation) {
         note("client \(client.index) juggles: \(step) → \(reply)")
-        client.holdsLease = false
+        client.watched = nil
         // A watch may be left standing.
         if isRefusal(reply) { return hangUp(client) }
         if reply.isError { throw Violation(.reply, "\(step) of client \(client.index) is answered with \(reply)") }
@@ -74,11 +82,12 @@ extension Simulation {
             for case .bulk(let element) in elements where .bulk(Array(element.prefix { $0 != UInt8(ascii: "#") })) != parts[0] {
                 throw Violation(.exactlyOnce, "\(abbreviated(element)) lies in the database with the tag \(parts[0])")
             }
-        case .lease: if reply == .null { hangUp(client) } else { client.holdsLease = true }
-        case .underLease:
-            if reply == .array([.null]) {
-                throw Violation(.transaction, "client \(client.index) watched a key, and its transaction went through without it")
-            }
+        case .watched(let key): client.watched = (key, reply)
+        case .underWatch(let value):
+            if reply == .null || reply == .array([value]) { return }
+            throw Violation(
+                .transaction, "client \(client.index) watched a key with \(value), and its transaction went through with \(reply)"
+            )
         }
     }
 }

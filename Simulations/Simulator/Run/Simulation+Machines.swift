@@ -69,6 +69,7 @@ extension Simulation {
         result.log = options.log
         result.limits = options.limits
         result.absentAfter = options.absentAfter
+        result.cachesWithoutLeader = options.cachesWithoutLeader
         result.forlornAfter = .milliseconds(1_000)
         result.scriptSlice = options.scriptSlice
         result.scriptStretch = options.scriptStretch
@@ -227,6 +228,7 @@ extension Simulation {
         machine.inbox = consume inputs
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try observeChannels(machine)
+        try judgeNews(at: machine, node)
         machine.busyUntil = time + machine.random.duration(in: options.turn)
         try carryOut(machine)
         guard machine.isUp else { return }

@@ -60,6 +60,9 @@ extension Simulation {
                 }
             }
             machine.seen.commitIndex = raft.commitIndex
+            if options.promptness != nil, commitTimes.last?.index != committed.lastIndex {
+                commitTimes.append((time, committed.lastIndex))
+            }
             try observeMembers(machine, raft)
         }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended {
@@ -123,6 +126,11 @@ extension Simulation {
         let digest = cache.digest()
         if node.machine.appliedIndex.rawValue % 64 == 0, digest != node.machine.digest() {
             throw Violation(.stateDigest, "a key of node \(machine.id) has changed, and its version has not")
+        }
+        // On one node: the others stay on the paths that are taken while nobody looks on.
+        if machine.index == 1, let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases) {
+            throw Violation(
+                .transaction, "\(untold) at node \(machine.id), and who watches it, waits for it or keeps it is not told")
         }
         var value = digest.high ^ digest.low
         if options.planted == .otherState, machine.index == 0, committed.lastIndex > LogIndex(50) { value ^= 1 }

@@ -112,20 +112,27 @@ extension Simulation {
         let nodes = machines.compactMap(\.node)
         guard let first = nodes.first else { return true }
         let raft = first.raft
+        unsettled = ""
         for node in nodes {
             let other = node.raft
             if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
             // A key that was set by a command of unknown outcome may have begun its time late; but it must end by itself.
-            if inheritedDeadlines == 0, node.machine.expiringKeyCount(0) != 0 { return false }
+            if inheritedDeadlines == 0, node.machine.expiringKeyCount(0) != 0 {
+                unsettled = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a time to live"
+                return false
+            }
         }
-        if try !snapshotsAreOver() { return false }
+        if try !snapshotsAreOver() {
+            unsettled = "a snapshot does not end"
+            return false
+        }
         if !workIsOver { return false }
         if try !judgeListening() { return false }
-        if !keptIsTrue { return false }
+        if !keptIsTrue || !nothingIsLeft { return false }
         try judgeParts()
         for machine in machines {
             guard let node = machine.node else { continue }
-            node.machine.checkKeyspaces()
+            node.machine.checkAccounts()
             let digest = node.machine.digest()
             try digests.applied(machine.id, through: node.machine.appliedIndex, digest: digest.high ^ digest.low)
         }
@@ -134,21 +141,19 @@ extension Simulation {
     }
 
     private func overdue() -> Violation {
-        switch phase {
-        case .settling:
-            let states = machines.compactMap(\.node).map {
-                "node \($0.id), with \($0.openSnapshots.count) snapshots open, has applied \($0.raft.appliedIndex) of \($0.raft.lastIndex) in term \($0.raft.term) and holds "
-                    + "\($0.machine.expiringKeyCount(0)) keys with a time to live"
-            }
-            return Violation(.convergence, ([unsettled] + states).filter { !$0.isEmpty }.joined(separator: ", "))
-        default:
-            let waiting = clients.filter { !$0.isRetired || !$0.waiting.isEmpty }.map { client in
-                let node = client.link?.machines[1].map { "node \(machines[$0].id)" } ?? "no node"
-                return
-                    "client \(client.index) at \(node) waits for \(client.waiting.count) replies since \(seconds(client.sentAt))"
-            }
-            return Violation(.liveness, "\(phase) does not end: " + waiting.joined(separator: "; "))
+        let states = machines.compactMap(\.node).map {
+            "node \($0.id) has applied \($0.raft.appliedIndex) of \($0.raft.lastIndex) in term \($0.raft.term)"
         }
+        if phase == .settling {
+            let reasons = unsettled.isEmpty ? states : [unsettled] + states
+            return Violation(.convergence, reasons.joined(separator: "; "))
+        }
+        let waiting = clients.filter { !$0.waiting.isEmpty }.map { client in
+            let node = client.link?.machines[1].map { "node \(machines[$0].id)" } ?? "no node"
+            return "client \(client.index) at \(node) waits for \(client.waiting.count) replies since \(seconds(client.sentAt))"
+        }
+        let reasons = (isOpening ? ["no entry of a new term is applied"] : waiting) + states
+        return Violation(.liveness, "\(phase) does not end: " + reasons.joined(separator: "; "))
     }
 
     // MARK: the end

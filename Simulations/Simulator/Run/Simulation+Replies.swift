@@ -31,7 +31,10 @@ extension Simulation {
             client.heldReply = nil
             try match(held, client)
         }
-        if client.waiting.isEmpty && client.link != nil { answered(client) }
+        if client.waiting.isEmpty && client.link != nil {
+            try judgeWaiting(of: client)
+            answered(client)
+        }
     }
 
     private func match(_ reply: Reply, _ client: Client) throws(Violation) {

@@ -163,11 +163,21 @@ extension Simulation {
             link.served = place
             // What is moved is still there.
             if source != nil { continue }
+            if let place, work?.places[place].kind != .stream, !hasHandover(to: link, at: machines[machine]) {
+                work?.fail("a reply for connection \(link.number) counts as handed over before it has left node \(machine + 1)")
+            }
             for number in work?.elements(in: reply) ?? [] {
                 note("element \(number) is given to connection \(link.number)")
                 work?.give(number, WorkRecord.Giving(link: link.number, machine: machine, run: run, at: time))
             }
         }
+    }
+
+    /// Whether what was taken out for a client would go back if it went now, by the state of its node.
+    private func hasHandover(to link: Link, at machine: Machine) -> Bool {
+        guard let node = machine.node, case .server(_, _, let id) = link.ends[1] else { return true }
+        return node.machine.hasHandover(
+            to: ClientReference(owner: machine.id, incarnation: node.incarnation, connection: id.rawValue))
     }
 
     /// While a reply is held for a snapshot, the command behind it may wait and leave its line for a timeout. So a client has overtaken when

@@ -99,6 +99,10 @@ package final class Simulation {
     var elections = ElectionSafety()
     var committed = CommittedLog()
     var contents = CommittedContents()
+    /// When the log was committed how far, in runs that are timed.
+    var commitTimes: [(at: Instant, index: LogIndex)] = []
+    /// Commands that have asked for a state file.
+    var savesAsked = 0
     var digests = StateDigests()
     var cuts: CutOracle
     var partsStored = 0
@@ -164,8 +168,10 @@ package final class Simulation {
         }
         for machine in machines { trace.add(machine.disk.trace.value) }
         statistics.simulatedMicroseconds += (time - began).rawValue / 1000
+        let isVaried = steps >= options.fork
         return RunReport(
-            seed: options.seed, variant: options.variant, fork: options.fork, nodeCount: options.nodeCount, hash: trace,
+            seed: options.seed, variant: isVaried ? options.variant : 0, fork: isVaried ? options.fork : 0,
+            nodeCount: options.nodeCount, hash: trace,
             violation: violation, endedAt: time, statistics: finalStatistics())
     }
 
@@ -178,6 +184,7 @@ package final class Simulation {
         for client in clients { schedule(client, after: client.random.duration(in: Nanoseconds(0)...options.thinkTime)) }
         if options.isScripted { return }
         if !options.faultWeights.isEmpty { queue.schedule(.fault, at: time + options.faultInterval) }
+        if options.hasSlowDisk, machines.count >= 3 { queue.schedule(.diskSlows(machine: 0), at: time + .milliseconds(2_500)) }
         queue.schedule(.phase, at: endOfSafety)
     }
 
@@ -218,6 +225,7 @@ package final class Simulation {
         case .ambush: if maySpring { try strikeDrawn() }
         case .heal(let partition): if partition == self.partition { healPartition() }
         case .diskRecovers(let machine): recoverDisk(machines[machine])
+        case .diskSlows(let machine): slowDown(machines[machine])
         case .diskHasRoom(let machine): machines[machine].disk.capacity = .max
         case .networkRecovers: networkSlowness = 1
         case .readerRecovers(let link): release(link)

@@ -139,6 +139,9 @@ package enum RaftInvariants {
         var appliedIndex: LogIndex
         var durableSequence: UInt64
         var round: UInt64
+        var hasToldHeir: Bool
+        var electionDeadline: Instant
+        var leaderHeard: Instant
 
         package init(_ raft: borrowing Raft) {
             term = raft.term
@@ -154,6 +157,8 @@ package enum RaftInvariants {
             appliedIndex = raft.appliedIndex
             durableSequence = raft.durableSequence
             round = raft.reads.round
+            (electionDeadline, leaderHeard) = (raft.electionDeadline, raft.leaderHeard)
+            hasToldHeir = raft.transfer?.isTold == true
         }
     }
 
@@ -184,7 +189,23 @@ package enum RaftInvariants {
         }
         if raft.appliedIndex < old.appliedIndex { return "the applied index went back" }
         if raft.durableSequence < old.durableSequence { return "a durable write is not durable any more" }
+        if !old.hasToldHeir, let transfer = raft.transfer, transfer.isTold,
+            raft.progress.contains(where: { $0.peer == transfer.target && $0.matchIndex < old.lastIndex })
+        {
+            return "a peer was told to take over without the whole log"
+        }
         if raft.reads.round < old.round { return "a read round's number was used again" }
-        return nil
+        return isCampaignPutOff(since: old, raft) ? "the election timer began anew, without a leader or a vote" : nil
+    }
+
+    /// Only a leader, a vote that is given or a write of its own stops the timer (paper, Figure 2); a granted pre-vote does for a moment.
+    private static func isCampaignPutOff(since old: Memory, _ raft: Raft) -> Bool {
+        guard raft.electionDeadline > old.electionDeadline, old.electionDeadline > raft.clock,
+            raft.leaderHeard == old.leaderHeard,
+            raft.term == old.term, raft.role == old.role, raft.durableSequence == old.durableSequence,
+            raft.vote == nil || raft.vote == raft.options.id
+        else { return false }
+        return raft.electionDeadline
+            > max(raft.clock + raft.options.lostLeaderDelayMax, raft.leaderHeard + raft.options.electionTimeoutMax)
     }
 }

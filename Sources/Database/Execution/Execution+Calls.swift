@@ -63,6 +63,7 @@ extension Execution {
         if observers.contains(.waiters) { waiters.changed(key, database) }
         if observers.contains(.watches) { breakWatches(key, database) }
         if observers.contains(.caches) { deliveries.changed(key) }
+        if observers.contains(.audit) { audit?.changed(key, database) }
     }
 
     @inline(never)
@@ -70,5 +71,6 @@ extension Execution {
         if observers.contains(.waiters) { waiters.changedAll(database) }
         if observers.contains(.watches) { breakWatches(ofAll: database) }
         if observers.contains(.caches) { deliveries.changedAll() }
+        if observers.contains(.audit) { audit?.changedAll(database) }
     }
 }

@@ -58,6 +58,7 @@ import RESP
     /// Who is to hear of changed keys (`noteChange`).
     @exclusivity(unchecked) var observers: Observers = []
     @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
+    var audit: ChangeAudit?
     /// The entry of the log that is carried out.
     @exclusivity(unchecked) package var entryIndex = LogIndex.zero
     /// Who waits for data.

@@ -8,4 +8,6 @@ struct Observers: OptionSet {
     static let watches = Observers(rawValue: 2)
     /// Clients of this node that keep what they have read. Not replicated.
     static let caches = Observers(rawValue: 4)
+    /// A checker (`ChangeAudit`).
+    static let audit = Observers(rawValue: 8)
 }

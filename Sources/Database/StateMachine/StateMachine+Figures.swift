@@ -32,8 +32,14 @@ extension StateMachine {
         return digest
     }
 
-    /// Checks the tables, counts and heaps of all keyspaces against each other; for checkers. Slow.
-    package func checkKeyspaces() { for keyspace in execution.keyspaces { keyspace.checkInvariants() } }
+    /// Checks tables, heaps and what is counted of them against each other; for checkers. Slow.
+    package func checkAccounts() {
+        for keyspace in execution.keyspaces { keyspace.checkInvariants() }
+        execution.watches.checkInvariants()
+    }
+
+    /// Whether the front of a command of this node waits for its rest.
+    package func hasPieces(of node: NodeID) -> Bool { pieces.partials.contains { $0.owner == node } }
 
     /// The digest of what is replicated besides the keys.
     var headDigest: Digest {

@@ -101,6 +101,12 @@ final class WatchTable {
         broken.append(watcher)
     }
 
+    func checkInvariants() {
+        let keys = watchers.values.flatMap(\.keys)
+        check(byteCount == keys.reduce(0) { $0 + $1.name.count }, "the bytes of watched keys are counted")
+        check(keys.count == byKey.values.reduce(0) { $0 + $1.count }, "the index has the watched keys, and no others")
+    }
+
     /// Those that broke since the last call, in the order of the clients.
     func takeBroken() -> [Watcher] {
         if broken.isEmpty { return [] }

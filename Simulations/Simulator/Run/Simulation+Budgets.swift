@@ -1,0 +1,141 @@
+import Base
+import Consensus
+import Node
+import Storage
+
+/// What the budgets remember of one run of a node.
+struct Spending {
+    var logBytesAtStart = 0
+    var stateFiles: UInt64 = 0
+    /// Of each peer that it probes in this term: where, and how often it has stepped back.
+    var probes: [(peer: NodeID, nextIndex: LogIndex, steps: Int)] = []
+    var voters: [NodeID] = []
+    /// Since when it knows no leader, by its own clock.
+    var leaderlessSince: Instant?
+}
+
+/// What breaks no promise and costs its users all the same: round trips, writes, waiting, memory and room on the disk.
+extension Simulation {
+    /// After each turn.
+    func judgeBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        if raft.role == .leader { try judgeProbes(machine, raft) } else { machine.inside.spending.probes.clear() }
+        if options.changesMembers { try judgePromotion(machine, raft) }
+        if options.keeperCount > 0 { try judgeCachesWithoutLeader(machine, node, raft) }
+        if node.stateFilesWritten != machine.inside.spending.stateFiles { try judgeStateFiles(machine, node) }
+    }
+
+    /// Each refusal takes a leader back by a whole term of its log at least (paper, end of section 5.3).
+    private func judgeProbes(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let before = machine.inside.spending.probes
+        machine.inside.spending.probes = raft.peers.filter { $0.state == .probe }.map { peer in
+            guard let old = before.first(where: { $0.peer == peer.peer }), peer.nextIndex <= old.nextIndex else {
+                return (peer.peer, peer.nextIndex, 0)
+            }
+            return (peer.peer, peer.nextIndex, old.steps + (peer.nextIndex < old.nextIndex ? 1 : 0))
+        }
+        guard let probe = machine.inside.spending.probes.first(where: { $0.steps > raft.log.runs.count + 2 }) else { return }
+        throw Violation(
+            .throughput,
+            "node \(machine.id) has stepped back \(probe.steps) times for node \(probe.peer), in a log of \(raft.log.runs.count) terms"
+        )
+    }
+
+    /// Who gets a vote is less than an election timeout behind (thesis, section 4.2.1).
+    private func judgePromotion(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let before = machine.inside.spending.voters
+        machine.inside.spending.voters = raft.configuration.voters
+        guard raft.role == .leader, machine.seen.ledTerm == raft.term, raft.configuration.voters != before else { return }
+        let now = machine.clock.now(at: time).instant
+        guard let known = machine.inside.commits.last(where: { now - $0.at > options.raft.electionTimeoutMax }) else { return }
+        for peer in raft.peers where raft.configuration.voters.contains(peer.peer) && !before.contains(peer.peer) {
+            if peer.matchIndex >= known.index { continue }
+            throw Violation(
+                .throughput,
+                "node \(peer.peer) gets a vote with a log through \(peer.matchIndex); \(known.index) was committed a timeout ago")
+        }
+    }
+
+    /// Without a leader a node hears of no change, so after a while its clients are told to keep nothing.
+    private func judgeCachesWithoutLeader(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        let now = machine.clock.now(at: time).instant
+        guard raft.leader == nil, node.maySpeak else {
+            machine.inside.spending.leaderlessSince = nil
+            return
+        }
+        let since = machine.inside.spending.leaderlessSince ?? now
+        machine.inside.spending.leaderlessSince = since
+        // The node may have noticed it a turn later.
+        if now <= since + options.cachesWithoutLeader + options.raft.electionTimeoutMax || node.trackedKeyCount == 0 { return }
+        throw Violation(.caching, "node \(machine.id) has long had no leader, and lets clients keep \(node.trackedKeyCount) keys")
+    }
+
+    /// A state file is written for so much log, or because somebody or some trouble asks for one.
+    private func judgeStateFiles(_ machine: Machine, _ node: Node) throws(Violation) {
+        machine.inside.spending.stateFiles = node.stateFilesWritten
+        let isTroubled =
+            options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.disksRot
+            || options.faultWeights.contains { $0.kind == .fullDisk }
+        guard !isTroubled, let written = machine.disk.promises?.writtenBytes else { return }
+        let bytes = written - machine.inside.spending.logBytesAtStart
+        // One for the log that the run began with, and one for what is on its way to the disk.
+        if node.stateFilesWritten <= bytes / options.stateFiles.logBytesMin + savesAsked + 2 { return }
+        throw Violation(
+            .throughput, "node \(machine.id) has written \(node.stateFilesWritten) state files for \(bytes >> 10) KiB of log")
+    }
+
+    // MARK: waiting
+
+    /// Whether what happens at a machine from this moment on is held to `RunOptions.promptness`: not at the start, nor where the disk is slow.
+    private func isTimed(_ machine: Machine, since: Instant) -> Bool {
+        since > machine.slowUntil + .milliseconds(200) && commitTimes.first.map { since > $0.at + .milliseconds(1_000) } ?? false
+    }
+
+    /// One disk after the other is slow, so that it is also the one that the leader counts on.
+    func slowDown(_ machine: Machine) {
+        guard phase == .safety else { return }
+        note("node \(machine.id) has a slow disk")
+        machine.disk.stall = .milliseconds(150)
+        machine.slowUntil = time + .milliseconds(1_000)
+        queue.schedule(.diskRecovers(machine: machine.index), at: machine.slowUntil)
+        queue.schedule(.diskSlows(machine: (machine.index + 1) % machines.count), at: machine.slowUntil + .milliseconds(200))
+    }
+
+    /// All that a client has sent is answered.
+    func judgeWaiting(of client: Client) throws(Violation) {
+        guard let bound = options.promptness, let machine = client.link?.machines[1],
+            isTimed(machines[machine], since: client.sentAt)
+        else { return }
+        if case .consumer = client.role { return }
+        if time - client.sentAt <= bound { return }
+        throw Violation(
+            .latency,
+            "client \(client.index) at node \(machines[machine].id) has waited since \(seconds(client.sentAt)) for its replies")
+    }
+
+    /// A node has applied entries in this turn, and has something to say to clients: to those that wait or listen, too, it is in time.
+    func judgeNews(at machine: Machine, _ node: Node) throws(Violation) {
+        guard let bound = options.promptness, node.machine.appliedIndex > machine.seen.appliedIndex,
+            machine.effects.clientOutput.contains(where: { machine.connections[Int($0.rawValue) - 1].use != .any }),
+            let commit = commitTimes.first(where: { $0.index >= node.machine.appliedIndex }), isTimed(machine, since: commit.at),
+            time - commit.at > bound
+        else { return }
+        throw Violation(
+            .latency,
+            "node \(machine.id) tells its clients of entry \(commit.index), which is committed since \(seconds(commit.at))")
+    }
+
+    // MARK: at rest
+
+    /// Whether no node holds anything any more, in memory or on its disk, that it has no use for.
+    var nothingIsLeft: Bool {
+        for machine in machines {
+            guard let node = machine.node else { continue }
+            let known = node.fileNames + [NodeIdentity.fileName]
+            let strays = machine.disk.files.keys.filter { !known.contains($0) }.map(\.text).sorted()
+            guard let leftover = node.leftover ?? strays.first.map({ "a file that it does not know of, \($0)" }) else { continue }
+            unsettled = "node \(machine.id) is left with \(leftover)"
+            return false
+        }
+        return true
+    }
+}
