@@ -108,6 +108,9 @@ package struct CodeBug: Sendable {
             "stepDownDropsGathered",
             "Reads that wait for the next round are lost with the leadership: the node answers no read again."),
         .init(
+            "sendToLearnerAtOnce",
+            "A learner alone gets the first entry of a leader: it neither campaigns nor votes, and a majority elects nobody."),
+        .init(
             "sendToLeaving",
             "A member alone gets the entry that removes it: it neither campaigns nor votes, and a majority elects nobody."),
         .init(

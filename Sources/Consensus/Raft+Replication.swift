@@ -47,8 +47,15 @@ extension Raft {
         for position in progress.indices { sendWithoutEntries(to: position) }
     }
 
+    /// Who has no vote does not campaign, and yet refuses its vote to a candidate that counts on it and has an older log. So it gets no entry that
+    /// could make its log newer than those of a majority: not its own removal, and nothing of a leader that has not committed yet.
+    func getsNoEntries(_ position: Int) -> Bool {
+        if progress[position].isLeaving { return !isPlanted("sendToLeaving") }
+        return !canServe && !configuration.isVoter(progress[position].peer) && !isPlanted("sendToLearnerAtOnce")
+    }
+
     private mutating func sendAppends(to position: Int) {
-        if progress[position].isLeaving, !isPlanted("sendToLeaving") { return }
+        if getsNoEntries(position) { return }
         switch progress[position].state {
         case .probe:
             if progress[position].probeSentAt == nil, progress[position].isConnected {

@@ -73,7 +73,7 @@ extension Raft {
     /// Notes for whom entries wait now.
     mutating func noteUnsent() {
         for position in progress.indices {
-            if progress[position].nextIndex > log.lastIndex || progress[position].isLeaving {
+            if progress[position].nextIndex > log.lastIndex || getsNoEntries(position) {
                 progress[position].unsentSince = nil
             } else if progress[position].unsentSince == nil {
                 progress[position].unsentSince = clock

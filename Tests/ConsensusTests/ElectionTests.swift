@@ -146,10 +146,14 @@ import Testing
         var leader = Solo(configuration: Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(3)]))
         leader.becomeLeader()
         leader.sync()
-        leader.accept(1, from: 3)
-        #expect(leader.raft.commitIndex == .zero)
         leader.accept(1, from: 2)
+        _ = leader.propose("w")
+        leader.drain()
+        leader.sync()
+        leader.accept(2, from: 3)
         #expect(leader.raft.commitIndex == LogIndex(1))
+        leader.accept(2, from: 2)
+        #expect(leader.raft.commitIndex == LogIndex(2))
         // It lacks an entry, or it would be given a vote.
         _ = leader.propose("x")
         for _ in 0..<12 {

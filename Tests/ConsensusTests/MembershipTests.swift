@@ -27,6 +27,19 @@ import Testing
         for peer in peers { member.accept(member.raft.lastIndex.rawValue, from: peer) }
     }
 
+    /// If the learner alone had the new term's entry, it would refuse its vote to an earlier leader whose log has its promotion, and so needs it.
+    @Test func aLearnerGetsNoEntryBeforeTheLeadersFirstCommit() {
+        var member = Solo(configuration: Configuration(voters: three.voters, learners: [NodeID(4)]))
+        member.becomeLeader()
+        #expect(member.appends(to: 4).isEmpty)
+        member.pass(.milliseconds(50))
+        member.accept(0, from: 4)
+        #expect(member.appends(to: 4).allSatisfy(\.entries.isEmpty) && member.raft.nextDeadline > member.now.instant)
+        commit(&member, by: 2)
+        member.pass(member.raft.options.thriftyDelay)
+        #expect(member.raft.canServe && member.appends(to: 4).flatMap(\.entries).count == 1)
+    }
+
     private func change(_ member: inout Solo, _ change: MembershipChange) -> Raft.ChangeOutcome {
         let outcome = member.raft.changeMembers(change, now: member.now)
         member.drain()

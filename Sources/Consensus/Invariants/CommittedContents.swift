@@ -9,6 +9,7 @@ package struct CommittedContents: Sendable {
     /// The newest configuration, unless entries behind it were passed over.
     private var configuration: Configuration?
 
+    /// Of a log in which nothing was seen yet.
     package init() {}
 
     /// `node` takes `entry` for committed.

@@ -107,6 +107,9 @@ package enum RaftInvariants {
             for flight in peer.inFlight where flight.lastIndex >= peer.nextIndex || flight.lastIndex <= peer.matchIndex {
                 return "\(name): in flight is what was not sent, or was acknowledged"
             }
+            if !raft.canServe, peer.matchIndex >= raft.termStart, raft.configuration.learners.contains(peer.peer) {
+                return "\(name): a learner has an entry of a leader that has committed nothing"
+            }
             if peer.roundConfirmed > raft.reads.round { return "\(name): confirmed a round that did not begin" }
         }
         if raft.commitIndex == raft.lastIndex, raft.uncommittedBytes != 0 { return "bytes wait for their commit, and no entry" }
@@ -119,6 +122,7 @@ package enum RaftInvariants {
         guard raft.role == .leader else { return nil }
         return raft.progress.first { peer in
             peer.nextIndex <= raft.lastIndex && peer.isNeeded && peer.state == .replicate && !peer.isLeaving
+                && (raft.canServe || raft.configuration.isVoter(peer.peer))
                 && peer.inFlight.count < raft.options.inFlightMax && peer.nextIndex >= raft.firstCachedIndex
         }?.peer
     }

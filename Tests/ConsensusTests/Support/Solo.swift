@@ -95,7 +95,9 @@ struct Solo {
     mutating func becomeServingLeader() {
         becomeLeader()
         sync()
-        for peer in raft.configuration.members where peer != NodeID(1) {
+        // Learners get it when it is committed.
+        let learners = raft.configuration.learners
+        for peer in raft.configuration.members.filter({ !learners.contains($0) }) + learners where peer != NodeID(1) {
             accept(raft.lastIndex.rawValue, from: peer.rawValue)
         }
         check(raft.canServe, "its first entry committed")
