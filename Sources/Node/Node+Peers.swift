@@ -272,7 +272,8 @@ extension Node {
     /// leader lives, so a piece of a frame counts as a heartbeat that says nothing else. That only delays an election; and the
     /// answer to it keeps the leader from giving up because nobody answers (thesis, section 6.2).
     private func noteSignOfLife(_ link: PeerLink) {
-        guard !link.input.isEmpty, link.isOpen, let peer = link.peer, peer == group.raft.leader,
+        // Of a long frame: short ones also come from a node that leads no more, and would keep its followers from electing another.
+        guard link.input.count > 1024, link.isOpen, let peer = link.peer, peer == group.raft.leader,
             now.instant - link.signOfLifeAt >= options.raft.heartbeatInterval
         else { return }
         link.signOfLifeAt = now.instant

@@ -46,6 +46,21 @@ import Testing
         #expect(pulses(of: "SET a 1").isEmpty)
     }
 
+    /// Only a long frame holds up heartbeats. Pieces of short ones kept followers with a node that led no more.
+    @Test(arguments: [1, 2_000]) func piecesOfALongFrameAreSignsOfLife(bytes: Int) throws {
+        let links = try #require(pulses(of: "EVAL 'return 1' 0")[leader]).links
+        let frame = ByteBuffer()
+        let start = PeerFrame.begin(.presence, group: .first, colour: .none, in: frame)
+        frame.append(zeros: 40 * bytes)
+        PeerFrame.end(start, in: frame)
+        cluster.paused = [leader]
+        for piece in 0..<30 {
+            for link in links { cluster.transmit(frame.view.slice(piece * bytes, bytes).array, from: leader, on: link) }
+            cluster.run(milliseconds: 50)
+        }
+        #expect((leaders == [leader]) == (bytes > 1))
+    }
+
     @Test(arguments: [true, false]) func nobodyIsElectedWhileTheyCome(fromLeader: Bool) throws {
         let term = cluster.machines[leader].node?.raft.term
         let asked = pulses(of: "EVAL 'return 1' 0").filter { ($0.key == leader) == fromLeader }
