@@ -15,7 +15,7 @@ struct ShutdownState {
 extension Node {
     /// How long an orderly end may take.
     private static let shutdownGrace = Nanoseconds.milliseconds(2_000)
-    /// The same where a part of the log is to be replaced first, without which the next start would be refused.
+    /// The same where a part of the log or a state file is to be replaced first, without which the next start would be refused.
     private static let mendingGrace = Nanoseconds.milliseconds(8_000)
 
     func shutdownRequested() {
@@ -50,6 +50,7 @@ extension Node {
             connection.isClosing = true
             effects.closeClients.append((connection.id, afterOutput: true))
         }
+        if group.isAloneInMemory { log(.error, "stops without a state file that it could start from: \(storageWarning)") }
         effects.exit = 0
     }
 

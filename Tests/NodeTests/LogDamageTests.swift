@@ -111,6 +111,26 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":301\r\n")
     }
 
+    /// Its replacement got the same name, and took it along when that failed.
+    @Test func theOnlyStateFileOutlivesReadsThatFailForAMoment() throws {
+        let cluster = try cluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        write(1...300, machine, cluster)
+        try damage(20, machine)
+        #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the log"))
+        cluster.run(milliseconds: 50)
+        cluster.refusesReads = { $0.text.hasPrefix("state-") }
+        #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the state file"))
+        cluster.run(milliseconds: 200)
+        try #require(machine.lines.contains { $0.contains("a state file is not what was written") })
+        cluster.refusesReads = { _ in false }
+        cluster.crash(0)
+        try cluster.start(machine)
+        try #require(cluster.elect() == 0)
+        #expect(call("DBSIZE", machine, cluster) == ":300\r\n")
+    }
+
     /// Who is asked to stop finishes that first: the next start would be refused.
     @Test func anOrderlyStopWaitsForTheStateFile() throws {
         let cluster = try cluster(1)

@@ -140,9 +140,10 @@ import Testing
         #expect(cluster.machines[away].node?.machine.digest() == machine.node?.machine.digest())
     }
 
-    /// Paper, Figure 13, step 6. It takes a second leader with the whole log that does not know yet what the first had committed.
-    @Test(arguments: [false, true])
-    func entriesThatOvertakeAStateFileStayBehindIt(crashesBeforeTheirWrite: Bool) throws {
+    /// The third node is down, and further behind than the leader's log reaches.
+    private func clusterWithWholeLogAtOneFollower() throws -> (
+        MiniCluster, leader: MiniCluster.Machine, heir: MiniCluster.Machine, behind: MiniCluster.Machine
+    ) {
         let cluster = try cluster(3)
         let first = cluster.elect()
         try #require(first >= 0)
@@ -158,6 +159,14 @@ import Testing
         cluster.run(milliseconds: 600)
         cluster.crash(away)
         write(1...900, cluster.connect(leader), leader, cluster)
+        return (cluster, leader, heir, behind)
+    }
+
+    /// Paper, Figure 13, step 6. It takes a second leader with the whole log that does not know yet what the first had committed.
+    @Test(arguments: [false, true])
+    func entriesThatOvertakeAStateFileStayBehindIt(crashesBeforeTheirWrite: Bool) throws {
+        let (cluster, leader, heir, behind) = try clusterWithWholeLogAtOneFollower()
+        let (first, next, away) = (Int(leader.id.rawValue) - 1, Int(heir.id.rawValue) - 1, Int(behind.id.rawValue) - 1)
         try #require(cluster.ask("SAVE", leader, milliseconds: 100) == "+OK\r\n")
         let end = try #require(leader.node).raft.commitIndex
         cluster.crash(next)
@@ -187,6 +196,18 @@ import Testing
         try cluster.start(behind)
         #expect(cluster.ask("INCR n", behind, milliseconds: 3_000) == ":901\r\n")
         #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
+    }
+
+    @Test func aFetchEndsWhenEntriesComeInThePlaceOfItsFirstPiece() throws {
+        let (cluster, leader, heir, behind) = try clusterWithWholeLogAtOneFollower()
+        cluster.holds = { machine, action in if case .read = action { machine === leader } else { false } }
+        try cluster.start(behind)
+        cluster.run(milliseconds: 600)
+        try #require(behind.lines.contains { $0.contains("fetches a state file") })
+        cluster.crash(Int(leader.id.rawValue) - 1)
+        cluster.run(milliseconds: 4_000)
+        #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
+        #expect(behind.node?.stateFilesInstalled == 0 && behind.node?.leftover == nil)
     }
 
     @Test func saveAnswersWhenTheStateIsOnDisk() throws {

@@ -81,7 +81,8 @@ extension Node {
     var storageWarning: String {
         [
             group.files.logDamage.map { "a part of the log can't be read: \($0)" },
-            group.lacksFileForLog ? "the state file that the log begins behind is damaged, and is being replaced" : nil,
+            group.lacksFileForLog
+                ? "the state file that the log begins behind is damaged; don't stop the node before there is another" : nil,
             group.files.failure.map { "the last state file was given up: \($0)" },
             clockWarning,
             room.standing == .none ? "the node stands still, as its log has no room" : nil,

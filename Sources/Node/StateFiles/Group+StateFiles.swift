@@ -28,7 +28,7 @@ extension Group {
 
     /// When a turn is needed for them although nothing happens.
     var stateFileDeadline: Instant {
-        guard files.isWanted || isAloneInMemory, files.writing == nil, files.retryAt > node.now.instant else {
+        guard files.retryAt > node.now.instant, files.writing == nil, files.isWanted || isAloneInMemory else {
             return .never
         }
         return files.retryAt
@@ -39,6 +39,13 @@ extension Group {
 
     /// The next start would not find all of the state. Files are written until it would, whatever becomes of them.
     var isAloneInMemory: Bool { files.logDamage != nil || lacksFileForLog }
+
+    /// A file begun now would get the name of the one that the log begins behind, and take its place before it is read back. That one may be whole
+    /// after all, where a read failed for a moment. A node that stops can't wait for another entry.
+    var wouldReplaceOnlyFile: Bool {
+        lacksFileForLog && node.shutdown == nil
+            && files.unusable.contains(StateFileFormat.fileName(group: id, index: machine.appliedIndex))
+    }
 
     /// How much the log may grow behind the newest state file. Nodes differ a little, so that they do not all write at once.
     var logBytesMax: Int {
@@ -51,7 +58,7 @@ extension Group {
             return false
         }
         guard machine.appliedIndex > files.newest?.index ?? .zero, !machine.isSuspended else { return false }
-        if isGivenUp(from: machine.appliedIndex) { return false }
+        if isGivenUp(from: machine.appliedIndex) || wouldReplaceOnlyFile { return false }
         return files.isWanted || lacksFileForLog || needsFileToMendLog || node.log.writtenBytes - files.logMark > logBytesMax
     }
 

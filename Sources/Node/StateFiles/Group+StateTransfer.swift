@@ -84,6 +84,8 @@ extension Group {
         files.files.removeAll { $0 == file }
         files.unusable.append(file.name)
         files.isWanted = true
+        // For an entry, and so another name.
+        if wouldReplaceOnlyFile { tell(.nodeBack) }
         node.isTurnWanted = true
     }
 
@@ -111,7 +113,7 @@ extension Group {
     func continueFetching() {
         guard let fetching = files.fetching else { return }
         let isBeingPublished = fetching.publication != nil && fetching.readBack == nil
-        if let covered = fetching.coveredIndex, covered <= raft.commitIndex, !isBeingPublished {
+        if fetching.coveredIndex ?? fetching.index <= raft.commitIndex, !isBeingPublished {
             // Entries came after all, and further.
             meets("fetchOvertaken")
             node.log(.info, "needs no state file any more")
