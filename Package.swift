@@ -153,13 +153,10 @@ let package = Package(
         tests(
             "NodeTests", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node"]),
         tests("PosixTests", ["Base", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
-        // The program is run, too.
+        // They run kvsim, too, which `swift test` builds beside them. As a dependency it would bring `oneThread` into tests that have many.
         tests(
             "SimulatorTests",
-            [
-                "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Scenarios", "Simulator",
-                "kvsim",
-            ]),
+            ["Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Scenarios", "Simulator"]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Client", "Transfer", "Administration"]),

@@ -22,7 +22,8 @@ package final class ChangeAudit {
         known = databases.map { _ in nil }
     }
 
-    /// What has changed in these databases since the last call with this machine, and was not said to; nil when nothing has.
+    /// What has changed in these databases since the last call with this machine, and was not said to; nil when nothing has. They are
+    /// the same in every call.
     package static func untold(_ machine: StateMachine, in databases: [Int]) -> String? {
         let audit = machine.execution.audit ?? ChangeAudit(databases)
         machine.execution.audit = audit

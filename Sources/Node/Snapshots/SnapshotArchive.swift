@@ -135,8 +135,11 @@ struct SnapshotArchive {
     private mutating func trim() {
         var kept = 0
         for item in items.reversed() where item.isOver && !item.files.isEmpty {
-            kept += 1
-            if kept > SnapshotFile.keptMax { dropFiles(item.id) }
+            if kept == SnapshotFile.keptMax {
+                dropFiles(item.id)
+            } else if item.partBytes != nil || item.manifestBytes != nil {
+                kept += 1
+            }
         }
         while items.count > SnapshotArchive.itemsMax, let oldest = items.first(where: \.isOver) { remove(oldest.id) }
         check(items.count <= SnapshotArchive.itemsMax, "open snapshots are fewer than those that are remembered")

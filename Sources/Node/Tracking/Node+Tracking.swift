@@ -9,8 +9,6 @@ import RESP
 extension Node {
     /// Notes the keys that a command of a tracking client is about to read.
     func noteKeysRead(_ tracking: ClientTracking, _ connection: ClientConnection, _ command: Command, _ arguments: Arguments) {
-        // What was confirmed under the last leader may be answered long after it: then its client is told once more.
-        if !isPlanted("cachesEndOnce") { caches.areOver = false }
         if !Node.reads(command) || !tracking.notesKeys { return }
         let changes = ownTransaction == nil ? nil : group.machine.execution.deliveries.list.count
         noteKeys(connection, command, arguments, behind: changes)
@@ -21,6 +19,8 @@ extension Node {
     func noteKeysOfScript(
         _ tracking: ClientTracking, _ connection: ClientConnection, _ command: Command, _ arguments: Arguments, from start: Int
     ) {
+        // Every command ends here. One that the last leader confirmed may end long after it: then all are told once more to keep nothing.
+        if !isPlanted("cachesEndOnce") { caches.areOver = false }
         if !command.categories.contains(.scripting) || !tracking.notesKeys { return }
         let call = group.machine.execution.deliveries.list[start...].firstIndex { delivery in
             if case .called(let called, _, _, _) = delivery { called._withUnsafeGuaranteedRef { Node.reads($0) } } else { false }
