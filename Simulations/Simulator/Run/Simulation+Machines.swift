@@ -222,13 +222,17 @@ extension Simulation {
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
         wakeSpuriously(machine)
         tellRoom(machine, node, now)
+        // Then what it says to clients may be no news of the log, but an answer.
+        let isAsked =
+            options.promptness != nil
+            && inputs.contains { if case .bytes(let link, _, _) = $0 { link.use != .any } else { false } }
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
         if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
         if !machine.inbox.isEmpty { inputs += machine.inbox }
         machine.inbox = consume inputs
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try observeChannels(machine)
-        try judgeNews(at: machine, node)
+        if !isAsked { try judgeNews(at: machine, node) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
         try carryOut(machine)
         guard machine.isUp else { return }
@@ -398,6 +402,10 @@ extension Simulation {
         }
         for (id, afterOutput) in effects.closeClients {
             try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
+        }
+        // Those that had another reason, too, are no excuse for later ones. A strict snapshot may hold them back.
+        if let node = machine.node, node.openSnapshots.isEmpty, !effects.closeClients.isEmpty {
+            machine.closedForUnknown = node.clientsClosedForUnknown
         }
         for id in effects.closePeers { close(machine.peerLinks[Int(id.rawValue) - 1], by: machine) }
         for (peer, _) in effects.addresses where !machine.addressed.contains(peer) { machine.addressed.append(peer) }

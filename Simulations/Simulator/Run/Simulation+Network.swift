@@ -235,13 +235,13 @@ extension Simulation {
     /// A node wants a client's connection closed.
     func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
-        let closedForUnknown = machine.node?.clientsClosedForUnknown ?? 0
-        let isUnknown = machine.closedForUnknown < closedForUnknown
-        if isUnknown { machine.closedForUnknown += 1 }
-        if !(link.hasQuit && afterOutput) && !machine.isStopping && !wasRemoved(machine) && !isUnknown && !isMeant(link, machine)
-        {
-            throw Violation(
-                .droppedConnection, "node \(machine.id) closes connection \(link.number), whose client did nothing to deserve it")
+        if !(link.hasQuit && afterOutput) && !machine.isStopping && !wasRemoved(machine) && !isMeant(link, machine) {
+            guard machine.closedForUnknown < machine.node?.clientsClosedForUnknown ?? 0 else {
+                throw Violation(
+                    .droppedConnection,
+                    "node \(machine.id) closes connection \(link.number), whose client did nothing to deserve it")
+            }
+            machine.closedForUnknown += 1
         }
         link.closesAfterOutput = true
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }
@@ -250,7 +250,8 @@ extension Simulation {
     /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, messages passed this node by,
     /// or its user is gone.
     private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
-        switch link.use {
+        if case .client(let index) = link.ends[0], case .juggler = clients[index].role { return !clients[index].waiting.isEmpty }
+        return switch link.use {
         case .waits: !link.asked.isEmpty
         case .listens: machine.node.map { $0.stateFilesInstalled > 0 } ?? false
         case .any: link.passes.contains { passes[$0].mayBeDeleted || !link.isAccepted }

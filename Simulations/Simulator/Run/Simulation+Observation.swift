@@ -128,7 +128,9 @@ extension Simulation {
             throw Violation(.stateDigest, "a key of node \(machine.id) has changed, and its version has not")
         }
         // On one node: the others stay on the paths that are taken while nobody looks on.
-        if machine.index == 1, let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases) {
+        if machine.index == min(1, options.nodeCount - 1),
+            let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases)
+        {
             throw Violation(
                 .transaction, "\(untold) at node \(machine.id), and who watches it, waits for it or keeps it is not told")
         }

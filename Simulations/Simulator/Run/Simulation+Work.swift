@@ -200,8 +200,10 @@ extension Simulation {
     /// A node's run ends: what it gave last may go back, unless the cluster knows that it was given.
     func noteEndOfRun(_ machine: Machine) {
         guard work != nil, let node = machine.node,
-            let newest = machines.compactMap(\.node).max(by: { $0.machine.appliedIndex < $1.machine.appliedIndex })
+            let furthest = machines.compactMap(\.node).max(by: { $0.machine.appliedIndex < $1.machine.appliedIndex })
         else { return }
+        // It may be in the middle of the next entry, where a script stands still.
+        let newest = furthest.machine.appliedIndex > node.machine.appliedIndex ? furthest : node
         work?.runEnds(machine: machine.index, run: machine.run) { number in
             guard let index = machine.connections.firstIndex(where: { $0.number == number }) else { return false }
             return newest.machine.hasHandover(
