@@ -30,6 +30,7 @@ final class Machine {
         var term = Term.zero
         var commitIndex = LogIndex.zero
         var appliedIndex = LogIndex.zero
+        var baseIndex = LogIndex.zero
         var lastTerm = Term.zero
         var ledTerm = Term.zero
         var role = Role.follower

@@ -90,6 +90,7 @@ package struct RunOptions: Sendable {
     var wrapsDrawn = false
     /// Clients that use several features together.
     var jugglerCount = 0
+    var hasScripts: Bool { bankerCount > 0 || wrapsDrawn || jugglerCount > 0 }
     /// Workers send QUIT now and then, and wait for the end of their connection.
     var clientsQuit = false
     /// The last write of a process may stay in the page cache, until the power goes.

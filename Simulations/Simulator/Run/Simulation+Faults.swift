@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Storage
 
 /// A time in which every new leader goes down soon after its election.
 struct Hunt {
@@ -209,6 +210,7 @@ extension Simulation {
         guard options.disksRot, hasBegun, faultRandom.chance(1, in: 4) else { return }
         if faultRandom.chance(1, in: 2), !machine.hasRottenStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
+            StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
             let place = machine.disk.rotStateFile()
         {
             // There is another one, and the log behind it.

@@ -31,7 +31,9 @@ extension Simulation {
         noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { noteGiven(bytes, on: link) }
         transmit(bytes, on: link, from: side)
-        if isPartial && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
+        // What is sent to a client that is gone takes no room.
+        let isDropped = link.machines[0] == nil && link.ends[0].isGone
+        if (isPartial || isDropped) && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
         if link.awaitedPlace != nil { tellIfLeft(link, buffer, machine) }
         finishClosing(link, machine)
     }
@@ -96,7 +98,8 @@ extension Simulation {
             received(link, side: side, bytes.count)
             try receive(bytes, clients[client])
         case .gone:
-            link.pipes[side].received(bytes.count)
+            // A sender that waits for room learns of the end by its next try, as it would by a reset.
+            received(link, side: side, bytes.count)
         }
         if links[number] != nil { scheduleArrival(link, side: side) }
     }

@@ -47,7 +47,7 @@ extension Simulation {
             // Entries of one term follow each other: only where a term begins can logs part.
             try compareLogs(machine, raft)
         }
-        machine.seen.lastTerm = raft.lastTerm
+        (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
         if raft.commitIndex > machine.seen.commitIndex {
             try demand { () throws(InvariantViolation) in
                 try committed.commits(

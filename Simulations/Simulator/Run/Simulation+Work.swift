@@ -89,6 +89,7 @@ extension Simulation {
             let bound = client.random.choice(of: [50, 500, 2_000])
             let milliseconds = client.random.chance(1, in: 3) ? 0 : 1 + client.random.index(below: bound)
             let (command, source) = drawTake(client, record, milliseconds)
+            note("client \(client.index) asks: \(command)")
             send(command, .take(milliseconds: milliseconds, sentAt: time, source: source))
             // What stands behind it waits as well.
             if client.random.chance(1, in: 4) {
@@ -264,9 +265,9 @@ extension Simulation {
         guard let puts = work?.puts, let newest = machines.compactMap({ $0.node?.machine.appliedIndex }).max() else { return }
         for client in clients where !client.waiting.isEmpty {
             guard case .consumer = client.role else { continue }
-            // A node that is behind can't tell its clients what they got.
+            // A node that is behind can't tell its clients what they got, and those of one that stops have left their lines.
             if let machine = client.link?.machines[1], let node = machines[machine].node,
-                node.machine.appliedIndex.rawValue + 10 < newest.rawValue
+                node.machine.appliedIndex.rawValue + 10 < newest.rawValue || machines[machine].isStopping
             {
                 client.putsBefore = puts
             }
