@@ -12,7 +12,8 @@ extension Simulation {
     static let endOfContinuation = "that cluster has kept its promises"
 
     /// Takes note of a node's record: which commands were sent and answered before it.
-    func noteRecord(_ id: SnapshotID) {
+    func noteRecord(_ id: SnapshotID, on machine: Machine) {
+        if machine.seen.isInScript || machine.node?.machine.isSuspended == true { cutsInScripts.append(id) }
         let first = recordMarks[id]?.first ?? history.mark
         recordMarks[id] = (first, history.mark)
     }
@@ -23,7 +24,9 @@ extension Simulation {
         let most = planted.isEmpty ? Simulation.continuationsMax : .max
         guard options.continuesFromCuts, continuations < most, manifest.outcome != .aborted else { return }
         guard continuationRandom.chance(1, in: planted.isEmpty ? 3 : 1), let parts = try partsOnDisks(manifest) else { return }
-        if planted.isEmpty, manifest.missing.isEmpty, hasAllMembers(manifest), continuationRandom.chance(1, in: 2) {
+        if planted.isEmpty, manifest.missing.isEmpty, hasAllMembers(manifest), !cutsInScripts.contains(manifest.id),
+            continuationRandom.chance(1, in: 2)
+        {
             try runOn(manifest, parts)
         } else {
             try restore(manifest, parts, planted)

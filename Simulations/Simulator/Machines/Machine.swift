@@ -32,6 +32,7 @@ final class Machine {
         var appliedIndex = LogIndex.zero
         var baseIndex = LogIndex.zero
         var lastTerm = Term.zero
+        var isInScript = false
         var ledTerm = Term.zero
         var role = Role.follower
         /// Kept only while there is a trace.

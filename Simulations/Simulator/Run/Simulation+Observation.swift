@@ -48,6 +48,7 @@ extension Simulation {
             try compareLogs(machine, raft)
         }
         (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
+        machine.seen.isInScript = node.machine.isSuspended
         if raft.commitIndex > machine.seen.commitIndex {
             try demand { () throws(InvariantViolation) in
                 try committed.commits(

@@ -28,7 +28,7 @@ extension Simulation {
                 try cuts.delivers(machine.index, link: link.number, side: 1 - side, checksum: checksum)
             case .recorded(let id):
                 note("node \(machine.id) records for snapshot \(id)")
-                noteRecord(id)
+                noteRecord(id, on: machine)
                 try cuts.records(machine.index, id)
             case .partMade(let part):
                 note("node \(machine.id) has its part of snapshot \(part.id)")

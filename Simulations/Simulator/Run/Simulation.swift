@@ -71,6 +71,8 @@ package final class Simulation {
     // Clusters that go on from this run's snapshots (`Simulation+Continuations`).
     var continuationRandom: RandomGenerator
     var continuations = 0
+    /// A part of these has the end of a script whose orders may be in no log of the cut: they can be restored, but not run on from.
+    var cutsInScripts: [SnapshotID] = []
     var recordMarks: [SnapshotID: (first: UInt64, last: UInt64)] = [:]
 
     // Faults.

@@ -17,7 +17,7 @@ extension Node {
             participant.recordFailed(id, now: now.instant)
             return
         }
-        // What the entry at work does hangs on nothing that comes from now on: the database is recorded when it is applied.
+        // What the entry at work does hangs on nothing that comes from now on, but for orders to its script: the database is recorded when it is applied.
         if group.machine.isSuspended { return group.partsToRecord.append((id, LocalState(of: self), nil)) }
         beginPart(id, LocalState(of: self))
     }
