@@ -7,6 +7,7 @@ import Storage
 struct Spending {
     var logBytesAtStart = 0
     var stateFiles: UInt64 = 0
+    var installs: UInt64 = 0
     /// Of each peer that it probes in this term: where, and how often it has stepped back.
     var probes: [(peer: NodeID, nextIndex: LogIndex, steps: Int)] = []
     var voters: [NodeID] = []
@@ -20,7 +21,10 @@ extension Simulation {
     func judgeBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         if raft.role == .leader { try judgeProbes(machine, raft) } else { machine.inside.spending.probes.clear() }
         if options.changesMembers { try judgePromotion(machine, raft) }
-        if options.keeperCount > 0 { try judgeCachesWithoutLeader(machine, node, raft) }
+        if options.keeperCount > 0 {
+            try judgeCachesWithoutLeader(machine, node, raft)
+            try judgeCachesAtInstall(machine, node)
+        }
         if node.stateFilesWritten != machine.inside.spending.stateFiles { try judgeStateFiles(machine, node) }
     }
 
@@ -67,6 +71,14 @@ extension Simulation {
         // The node may have noticed it a turn later.
         if now <= since + options.cachesWithoutLeader + options.raft.electionTimeoutMax || node.trackedKeyCount == 0 { return }
         throw Violation(.caching, "node \(machine.id) has long had no leader, and lets clients keep \(node.trackedKeyCount) keys")
+    }
+
+    /// Nor has it seen what changed in the entries that an installed state file covers.
+    private func judgeCachesAtInstall(_ machine: Machine, _ node: Node) throws(Violation) {
+        if node.stateFilesInstalled == machine.inside.spending.installs { return }
+        machine.inside.spending.installs = node.stateFilesInstalled
+        if node.trackedKeyCount == 0 { return }
+        throw Violation(.caching, "node \(machine.id) has installed a state, and lets clients keep \(node.trackedKeyCount) keys")
     }
 
     /// A state file is written for so much log, or because somebody or some trouble asks for one.
