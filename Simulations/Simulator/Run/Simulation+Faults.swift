@@ -210,7 +210,9 @@ extension Simulation {
         guard options.disksRot, hasBegun, faultRandom.chance(1, in: 4) else { return }
         if faultRandom.chance(1, in: 2), !machine.hasRottenStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
-            StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
+            // A node lets go of a log that it can't read, also behind the older file.
+            options.disk.failedReadsOneIn == 0
+                || StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
             let place = machine.disk.rotStateFile()
         {
             // There is another one, and the log behind it.
