@@ -15,8 +15,11 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     package static let second = ClusterVersion(rawValue: 2)
     /// What entries bring that releases after a0aa9dd write.
     package static let third = ClusterVersion(rawValue: 3)
+    /// Memory limits and eviction, a distinct TIME for every command, and replica digest checks
+    /// (docs/internals/stored-formats.md).
+    package static let fourth = ClusterVersion(rawValue: 4)
     /// The newest one that this build knows.
-    package static let newest = third
+    package static let newest = fourth
 
     package var description: String { "\(rawValue)" }
     package static func < (a: ClusterVersion, b: ClusterVersion) -> Bool { a.rawValue < b.rawValue }
