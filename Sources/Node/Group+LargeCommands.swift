@@ -28,6 +28,7 @@ extension Group {
     func beginLargeCommand(
         _ kind: CommandBatch.ItemKind, _ connection: ClientConnection, _ arguments: Arguments, source: ByteBuffer? = nil
     ) {
+        announceReadTime()
         let lasting = Arguments()
         lasting.takeOffsets(of: arguments)
         largeCommand = LargeCommand(

@@ -19,6 +19,14 @@ extension Group {
         tell(words)
     }
 
+    /// Makes the commands that this node proposes next get a later TIME than the reads that it has answered.
+    @inline(__always)
+    func announceReadTime() {
+        if machine.execution.clock.hasUnannouncedRead && machine.clusterVersion >= .fourth {
+            tell(.readTime, machine.execution.clock.announceReads())
+        }
+    }
+
     /// Tells all nodes which keys a read did not find, where that is asked for (`notify-keyspace-events` with `m`): the read is not in the log,
     /// and whoever listens may be anywhere.
     func tellMisses(database: Int) {

@@ -14,7 +14,7 @@ final class Group {
     let id: GroupID
     var raft: Raft
     /// Replaced as a whole when a state file of the leader is installed.
-    var machine: StateMachine
+    var machine: StateMachine { willSet { newValue.execution.clock.continueReads(of: machine.execution.clock) } }
     var proposals: ProposalQueue
     /// The command of this node's clients that goes into the log in pieces.
     var largeCommand: LargeCommand?

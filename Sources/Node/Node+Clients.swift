@@ -336,6 +336,7 @@ extension Node {
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ connection: ClientConnection, database: Int
     ) {
         check(connection.login.isAccepted, "only who has logged in writes")
+        group.announceReadTime()
         CommandBatch.appendItem(
             kind, database: database, connection: connection.id.rawValue, version: connection.version,
             user: connection.login.user, arguments: arguments,

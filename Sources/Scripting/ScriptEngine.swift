@@ -195,6 +195,7 @@ final class ScriptEngine {
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead)
         if !execution.isRead { execution.scriptOrders.scriptBegins(execution.clusterVersion) }
+        execution.clock.scriptBegins()
         if let clock = execution.plantedClock { execution.observedTime = clock }
     }
 

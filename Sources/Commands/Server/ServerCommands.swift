@@ -41,7 +41,7 @@ extension ServerCommands {
     }
 
     static func time(_ execution: Execution) {
-        let now = execution.observedTime.microseconds
+        let now = execution.commandTime().microseconds
         execution.reply.array(2)
         execution.reply.bulk(decimal: now / 1_000_000)
         execution.reply.bulk(decimal: now % 1_000_000)

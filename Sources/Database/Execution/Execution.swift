@@ -33,6 +33,8 @@ import RESP
     @exclusivity(unchecked) package internal(set) var now = WallTime(microseconds: 0)
     /// The time that remaining lifetimes are reckoned from: `now`, or later for a read.
     @exclusivity(unchecked) package var observedTime = WallTime(microseconds: 0)
+    /// The time that TIME reports.
+    @exclusivity(unchecked) package var clock: CommandClock = CommandClock()
     /// Random numbers of the entry's seed (for a read: of the reading node's).
     @exclusivity(unchecked) package var random = RandomGenerator(seed: 0)
     /// When collections leave their small form: configuration that is part of the replicated state.

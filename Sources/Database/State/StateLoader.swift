@@ -225,7 +225,7 @@ package final class StateLoader {
     }
 
     /// Counts that can't be counted up any more are none.
-    private static let countEnd: UInt64 = 1 << 62
+    static let countEnd: UInt64 = 1 << 62
 
     private func end(_ reader: inout StateReader) throws(StateHalt) {
         let total = try reader.number()

@@ -114,6 +114,7 @@ extension StateMachine {
         if execution.clusterVersion != .first {
             recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
         }
+        if let next = execution.clock.recordedValue(at: time) { recorded.append((CommandClock.recordedName, next)) }
         return recorded
     }
 
@@ -147,6 +148,7 @@ extension StateMachine {
                 setVersion(ClusterVersion(rawValue: number))
                 continue
             }
+            if name.equals(ByteView(CommandClock.recordedName)), execution.clock.raise(to: UInt64(bitPattern: value)) { continue }
             guard let parameter = ClusterParameter.named(name), parameter.range.contains(value) else {
                 throw .bad("a parameter is not known, or its value is out of range")
             }

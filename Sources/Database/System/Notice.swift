@@ -46,6 +46,8 @@ package enum Notice: UInt8, Sendable {
     case firstUsers = 112
     /// ACL LOAD: these users take the place of all. The one notice that a client waits for.
     case usersLoaded = 113
+    /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
+    case readTime = 184
 }
 
 extension StateMachine {
@@ -90,6 +92,7 @@ extension StateMachine {
             raiseVersion(to: numbers[0])
             execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
         case .runEnds: runsOver(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
+        case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.clock.raise(to: numbers[0]) }
         // Orders were looked for before this entry's turn came.
         case .scriptGoesOn, .scriptEnds: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,

@@ -1,0 +1,66 @@
+import Base
+
+/// The time that TIME reports: every command that asks gets its own microsecond, although a whole log entry or batch of reads has one timestamp.
+///
+/// It can run ahead of the entry's time by one microsecond for each such command. Expiry never uses it, so a flood of TIME can't expire keys early.
+package struct CommandClock {
+    /// The earliest time for the next command in the log. Replicated.
+    private var nextInLog: Int64 = 0
+    /// The earliest time for this node's next read. Not replicated.
+    private var nextRead: Int64 = 0
+    /// The time of the running script, once it has asked.
+    private var scriptTime: Int64?
+    /// Whether a read got a time that the log doesn't know about yet.
+    package private(set) var hasUnannouncedRead: Bool = false
+
+    /// The name of `nextInLog` in a recorded state.
+    static let recordedName: StaticString = "next-command-time"
+
+    /// A script keeps one time from its start to its end.
+    package mutating func scriptBegins() { scriptTime = nil }
+
+    /// The time of the running command, at or after `earliest`.
+    mutating func time(from earliest: Int64, isRead: Bool, isInScript: Bool) -> Int64 {
+        if isInScript, let scriptTime { return scriptTime }
+        var time = max(earliest, nextInLog)
+        if isRead {
+            time = max(time, nextRead)
+            nextRead = time + 1
+            hasUnannouncedRead = true
+        } else {
+            nextInLog = time + 1
+        }
+        if isInScript { scriptTime = time }
+        return time
+    }
+
+    /// The number for `Notice.readTime`, which the node proposes ahead of its next write so that the write gets a later time than its reads.
+    package mutating func announceReads() -> UInt64 {
+        hasUnannouncedRead = false
+        return UInt64(nextRead)
+    }
+
+    /// Gives no later command in the log a time before `floor`. False for a number that can't be a time.
+    @discardableResult mutating func raise(to floor: UInt64) -> Bool {
+        if floor >= StateLoader.countEnd { return false }
+        nextInLog = max(nextInLog, Int64(floor))
+        return true
+    }
+
+    /// What a recorded state needs besides its own time: nil once that time has caught up.
+    func recordedValue(at time: WallTime) -> Int? { nextInLog > time.microseconds ? Int(nextInLog) : nil }
+
+    /// Continues the reads of the state that this one replaces.
+    package mutating func continueReads(of earlier: CommandClock) {
+        (nextRead, hasUnannouncedRead) = (earlier.nextRead, earlier.hasUnannouncedRead)
+    }
+}
+
+extension Execution {
+    /// The reply of TIME. Before cluster version 4, all commands of a log entry got the entry's time.
+    package func commandTime() -> WallTime {
+        if !isRead && clusterVersion < .fourth { return observedTime }
+        let isInScript = isInScript
+        return WallTime(microseconds: clock.time(from: observedTime.microseconds, isRead: isRead, isInScript: isInScript))
+    }
+}
