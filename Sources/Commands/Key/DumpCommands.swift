@@ -73,7 +73,9 @@ extension DumpCommands {
         if time < 0 { return execution.reply.error("ERR Invalid TTL value, must be >= 0") }
         let (deadline, overflow) = Int64(time).addingReportingOverflow(options.isAbsolute ? 0 : execution.nowMilliseconds)
         if overflow { return execution.invalidExpireTime() }
-        guard let (body, version) = DumpPayload.open(execution.arguments[3]) else {
+        guard let (body, version) = DumpPayload.open(execution.arguments[3]),
+            !execution.isFirstReleaseEntry || FirstReleaseRules.restores(version: version)
+        else {
             return execution.reply.error("ERR DUMP payload version or checksum are wrong")
         }
         let reader = RDBReader(body)
@@ -81,7 +83,8 @@ extension DumpCommands {
         withExtendedLifetime(reader) {
             do throws(RDBError) {
                 let value = try DumpPayload.value(
-                    reader, version: version, seed: execution.keyspace.seed, limits: execution.limits)
+                    reader, version: version, seed: execution.keyspace.seed, limits: execution.limits,
+                    isFirstRelease: execution.isFirstReleaseEntry)
                 put(value, at: key, deadline: time == 0 ? nil : deadline, options, execution)
             } catch {
                 execution.reply.error("ERR Bad data format")

@@ -164,10 +164,13 @@ extension ListCommands {
         list.remove(from: index, limits: limits)
         target.prepare(forElements: 1, bytes: moved.byteCount, limits: limits)
         target.push(moved, to, limits: limits)
+        // The order decides which key gets the newer version, and versions are part of the state's digest.
+        let changesSourceFirst = execution.isFirstReleaseEntry
+        if changesSourceFirst { removed(list, at: source, execution) }
         if target !== list { store(target, isNew: isNew, at: destination, execution) }
         notifyPush(to, destination, execution)
         notifyPop(from, source, execution)
-        removed(list, at: source, execution)
+        if !changesSourceFirst { removed(list, at: source, execution) }
         execution.reply.bulk(moved)
     }
 }

@@ -13,7 +13,9 @@ extension ServerCommands {
         var passwordHash: ByteView?
         for index in stride(from: 1, to: arguments.count, by: 2) {
             let (name, text) = (arguments[index], arguments[index + 1])
-            if name.equalsIgnoringCase(ClusterParameter.notification.name) {
+            if execution.isFirstReleaseEntry && !FirstReleaseRules.hasParameter(name) {
+                return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
+            } else if name.equalsIgnoringCase(ClusterParameter.notification.name) {
                 guard let kinds = KeyspaceEventKinds(text) else {
                     return execution.reply.error(text: "ERR \(KeyspaceEventKinds.objection)")
                 }

@@ -24,7 +24,7 @@ extension StreamCommands {
             return execution.reply.error("BUSYGROUP Consumer Group name already exists")
         }
         let stream = value ?? StreamValue()
-        stream.addGroup(arguments[3], lastID: id, entriesRead: stream.entriesRead(options.entriesRead))
+        stream.addGroup(arguments[3], lastID: id, entriesRead: execution.entriesRead(options.entriesRead, of: stream))
         if value == nil { execution.setCollection(key, stream) } else { execution.changedAside(stream, at: key) }
         execution.notify(.stream, "xgroup-create", key)
         execution.reply.ok()
@@ -46,7 +46,7 @@ extension StreamCommands {
             id = parsed.id
         }
         edit.group.lastID = id
-        edit.group.entriesRead = value.entriesRead(options.entriesRead)
+        edit.group.entriesRead = execution.entriesRead(options.entriesRead, of: value)
         finish(edit, value, execution)
         execution.notify(.stream, "xgroup-setid", arguments[2])
         execution.reply.ok()

@@ -96,6 +96,7 @@ extension StreamCommands {
         if streams > 0 {
             execution.reply.end(begun, count: streams)
         } else if request.blocks {
+            if execution.isFirstReleaseEntry { return execution.reply.error(FirstReleaseRules.blockError) }
             wait(execution, request)
         } else {
             execution.reply.nullArray()
@@ -126,7 +127,11 @@ extension StreamCommands {
         var written = 0
         guard let first = group.lastID.next else { return reply.end(begun, count: 0) }
         value.entries.forEach(from: first) { entry in
-            value.advance(group, to: entry.id)
+            if execution.isFirstReleaseEntry {
+                FirstReleaseRules.advance(group, to: entry.id, in: value)
+            } else {
+                value.advance(group, to: entry.id)
+            }
             reply.streamEntry(entry)
             if !request.needsNoAcknowledgement {
                 let pending = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: 1)

@@ -223,7 +223,7 @@ extension StreamCommands {
                     "ERR The entries_added specified in XSETID is smaller than the target stream length")
             }
         }
-        if let entriesAdded { value.limitEntriesRead(entriesAdded) }
+        if let entriesAdded, !execution.isFirstReleaseEntry { value.limitEntriesRead(entriesAdded) }
         value.setPosition(lastID: id, entriesAdded: entriesAdded.map { UInt64($0) }, maxDeletedID: maxDeletedID)
         execution.changedAside(value, at: key)
         execution.notify(.stream, "xsetid", key)

@@ -42,9 +42,9 @@ struct CellRate {
     ///
     /// Within one rate a key never owes more than the tolerance. Where it does, the limits have changed, and what it owes was reckoned at
     /// another pace: it owes a full bucket of the new ones then.
-    func request(_ quantity: Int64, arrival: Int128?, now: Int128) -> Outcome {
+    func request(_ quantity: Int64, arrival: Int128?, now: Int128, forgives: Bool = true) -> Outcome {
         let full = now + tolerance
-        let isForgiven = arrival.map { $0 > full } ?? false
+        let isForgiven = forgives && arrival.map { $0 > full } ?? false
         let known = isForgiven ? full : max(arrival ?? now, now)
         let increment = emissionInterval * Int128(quantity)
         let next = known + increment
@@ -75,7 +75,7 @@ extension ThrottleCommands {
             arrival = Int128(number)
         }
         let now = Int128(execution.now.microseconds) * 1000
-        let outcome = rate.request(quantity, arrival: arrival, now: now)
+        let outcome = rate.request(quantity, arrival: arrival, now: now, forgives: !execution.isFirstReleaseEntry)
         // What is forgiven is noted at once, also when nothing is let through: time counts from here.
         if outcome.isForgiven || !outcome.isLimited && quantity > 0 {
             guard let value = Int64(exactly: outcome.arrival) else { return execution.reply.error(tooFar) }

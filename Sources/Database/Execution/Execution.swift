@@ -63,6 +63,8 @@ import RESP
     var audit: ChangeAudit?
     /// The entry of the log that is carried out.
     @exclusivity(unchecked) package var entryIndex = LogIndex.zero
+    /// Its `CommandBatch` format.
+    @exclusivity(unchecked) var entryFormat: UInt8 = CommandBatch.version
     /// Who waits for data.
     package let waiters: WaitingLines
     /// What was taken out for clients that have not got it yet.

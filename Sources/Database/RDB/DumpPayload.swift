@@ -27,11 +27,13 @@ package enum DumpPayload {
     ///
     /// - Parameter version: the payload's, which says what some of the types are.
     package static func value(
-        _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldDeadlines, seed: UInt64, limits: CollectionLimits
+        _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldDeadlines, seed: UInt64, limits: CollectionLimits,
+        isFirstRelease: Bool = false
     ) throws(RDBError) -> RDBValue {
         let byte = try reader.byte()
         guard let type = RDBType(byte: byte, version: Int(version)) else { throw .unsupportedType(byte) }
-        let value = try RDBDecoder(reader, seed: seed, limits: limits).value(type)
+        if isFirstRelease && !FirstReleaseRules.restores(type: byte) { throw .unsupportedType(byte) }
+        let value = try RDBDecoder(reader, seed: seed, limits: limits, isFirstRelease: isFirstRelease).value(type)
         if reader.remaining > 0 { throw .trailingBytes }
         return value
     }

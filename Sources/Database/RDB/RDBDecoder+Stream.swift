@@ -19,14 +19,14 @@ extension RDBDecoder {
             let base = StreamID(bytes: key)
             var source = try StreamNodeReader(try reader.string(), base: base, after: last)
             // One with tombstones alone, which Redis may leave behind, is not kept.
-            guard let node = try source.node() else { continue }
+            guard let node = try source.node(requiresExactCounts: isFirstRelease) else { continue }
             made.append(node)
             last = node.lastID
             alive += UInt64(node.count)
         }
         // The length says nothing that the entries don't, and may be wrong: XDEL of a release candidate of Redis 5.0 left it as it was, and
         // servers carry it on from file to file.
-        _ = try reader.number()
+        if try reader.number() != alive && isFirstRelease { throw .invalidStream }
         position.lastID = try id()
         if let last, last > position.lastID { throw .invalidStream }
         position.entriesAdded = alive
@@ -34,7 +34,7 @@ extension RDBDecoder {
             // The first ID is known from the entries.
             _ = try id()
             position.maxDeletedID = try id()
-            position.entriesAdded = max(try reader.number(), alive)
+            position.entriesAdded = max(try reader.number(), isFirstRelease ? 0 : alive)
         }
         if let first = made.first { position.firstID = first.entry(at: first.firstAlive).id }
         let stream = StreamValue(position: position)
@@ -55,8 +55,14 @@ extension RDBDecoder {
         let name = try reader.string().array
         let lastID = try id()
         // The oldest form does not say how many entries were read; Redis estimates it as well.
-        var entriesRead = stream.entriesAdded(upTo: lastID) ?? -1
-        if form > 1 { entriesRead = stream.entriesRead(Int64(bitPattern: try reader.number())) }
+        let stored: Int64? = form > 1 ? Int64(bitPattern: try reader.number()) : nil
+        let entriesRead: Int64
+        if isFirstRelease {
+            entriesRead = stored ?? FirstReleaseRules.entriesAdded(upTo: lastID, in: stream) ?? -1
+            if entriesRead < -1 { throw .invalidStream }
+        } else {
+            entriesRead = stored.map(stream.entriesRead) ?? stream.entriesAdded(upTo: lastID) ?? -1
+        }
         let isNew = name.withView { stream.addGroup($0, lastID: lastID, entriesRead: entriesRead) }
         guard isNew, let edit = name.withView({ stream.edit($0) }) else { throw .duplicate }
         defer { stream.finish(edit) }
@@ -179,7 +185,7 @@ struct StreamNodeReader {
     }
 
     /// The node; nil where it has nothing but tombstones.
-    mutating func node() throws(RDBError) -> StreamNode? {
+    mutating func node(requiresExactCounts: Bool = false) throws(RDBError) -> StreamNode? {
         let alive = try count()
         let dead = try count()
         let fields = try count()
@@ -198,7 +204,7 @@ struct StreamNodeReader {
             if isDeleted { seenDead += 1 } else { seenAlive += 1 }
             if !isDeleted && firstAlive == nil { firstAlive = offset }
         }
-        if seenAlive + seenDead != alive + dead { throw .invalidStream }
+        if seenAlive + seenDead != alive + dead || requiresExactCounts && seenAlive != alive { throw .invalidStream }
         guard let firstAlive else { return nil }
         return StreamNode(
             base: base, fieldCount: fields, elements: elements.view, entriesOffset: entriesOffset, firstAlive: firstAlive,

@@ -15,9 +15,12 @@ package struct RDBDecoder {
     let seed: UInt64
     /// When collections leave their small forms.
     let limits: CollectionLimits
+    /// Whether it decodes for a log entry of release 85dbb67 (`FirstReleaseRules`), which corrected no counter of a stream.
+    let isFirstRelease: Bool
 
     /// A decoder of what `reader` has next.
-    package init(_ reader: RDBReader, seed: UInt64, limits: CollectionLimits = CollectionLimits()) {
+    package init(_ reader: RDBReader, seed: UInt64, limits: CollectionLimits = CollectionLimits(), isFirstRelease: Bool = false) {
+        self.isFirstRelease = isFirstRelease
         self.reader = reader
         self.seed = seed
         self.limits = limits

@@ -118,6 +118,7 @@ package final class StateMachine {
         execution.observedTime = time
         execution.isRead = false
         execution.entryIndex = index
+        execution.entryFormat = payload[0]
         execution.scriptOrders.entryBegins(index)
         if !isPlanted("seedOutlivesEntry") { execution.random = RandomGenerator(seed: header.seed) }
         var reader = ByteReader(payload)
