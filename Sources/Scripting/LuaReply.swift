@@ -10,6 +10,8 @@ struct LuaReply {
     let writer: ReplyWriter
     /// What the script asked for with `redis.setresp`: in protocol 3 truth values stay such.
     let scriptVersion: RESPVersion
+    /// Whether the empty slots of a map or set count towards `valuesMax`: one large, emptied table can appear millions of times.
+    let countsEmptySlots: Bool
 
     /// Tables within tables.
     private static let depthMax = 200
@@ -93,7 +95,7 @@ struct LuaReply {
             count += 1
         }
         writer.end(map, count: count)
-        return true
+        return charge(emptySlots: place - count, &left)
     }
 
     private func write(members table: Table, depth: Int, _ left: inout Int) -> Bool {
@@ -104,7 +106,12 @@ struct LuaReply {
             count += 1
         }
         writer.end(set, count: count)
-        return true
+        return charge(emptySlots: place - count, &left)
+    }
+
+    private func charge(emptySlots: Int, _ left: inout Int) -> Bool {
+        if countsEmptySlots { left -= emptySlots / 16 }
+        return left >= 0
     }
 
     private static func oneLine(_ text: ByteView) -> [UInt8] { text.array.map { $0 == 0x0A || $0 == 0x0D ? 0x20 : $0 } }

@@ -191,6 +191,7 @@ final class ScriptEngine {
         var limits = execution.clusterVersion >= .third ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         limits.instructionsMax = execution.scriptLimits.instructions
         limits.bytesMax = execution.scriptLimits.bytes
+        limits.boundsTableWork = execution.clusterVersion >= .fourth
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead)
@@ -303,8 +304,10 @@ final class ScriptEngine {
 
     private func finish(_ progress: Engine.Progress) {
         if case .finished(let values) = progress {
-            LuaReply(heap: engine.heap, names: names, writer: reply, scriptVersion: host.version).write(
-                values.count > 0 ? values[0] : .nil)
+            LuaReply(
+                heap: engine.heap, names: names, writer: reply, scriptVersion: host.version,
+                countsEmptySlots: engine.limits.boundsTableWork
+            ).write(values.count > 0 ? values[0] : .nil)
             return
         }
         let text = failure(progress)

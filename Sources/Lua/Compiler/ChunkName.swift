@@ -18,7 +18,7 @@ enum ChunkName {
         }
         let room = bytesMax - 17
         var end = 0
-        while end < name.count && name[end] != 10 && name[end] != 13 && name[end] != 0 { end += 1 }
+        while end < min(name.count, room + 1) && name[end] != 10 && name[end] != 13 && name[end] != 0 { end += 1 }
         let isWhole = (end == name.count || name[end] == 0) && end <= room
         return Array("[string \"".utf8) + name.slice(0, min(end, room)).array + Array((isWhole ? "\"]" : "...\"]").utf8)
     }

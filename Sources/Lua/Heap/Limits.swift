@@ -16,6 +16,9 @@ package struct Limits: Sendable {
     package var longNumbersMax = Int.max
     /// Bytes of a format of `struct`, which is gone through without a pause.
     package var formatBytesMax = Int.max
+    /// Whether `table.insert`, `remove` and `sort` count their worst cases and can pause in them. That changes instruction counts, so it is off for
+    /// log entries from before cluster version 4.
+    package var boundsTableWork: Bool = false
 
     /// A string has 32 bits for its length.
     static let stringBytesEver = 1 << 31

@@ -107,7 +107,8 @@ package struct Table: BitwiseCopyable {
     /// The hash of a key that is no string. Of an object it is made from the address: only the chains depend on it.
     @inline(__always)
     static func hash(_ key: Value) -> UInt32 {
-        let product = key.bits &* 0x9E37_79B9_7F4A_7C15
+        // A small integer has only high bits set, and a product's low bits depend only on the factors' low bits.
+        let product = (key.bits ^ key.bits >> 32) &* 0x9E37_79B9_7F4A_7C15
         return UInt32(truncatingIfNeeded: product >> 32)
     }
 

@@ -72,6 +72,9 @@ extension TableLibrary {
         if call[1].isNil, try sortPlain(table, count, call) { return }
         if table.metatable == nil { return call.finish(call[captured: 0], [Value(table), Value(count), call[1]]) }
         // Metamethods must not see the accesses.
+        let limits = call.heap.state.pointee.limits
+        // The length of a table with holes can far exceed its memory, and the copy can't pause.
+        if limits.boundsTableWork && count > limits.bytesMax / MemoryLayout<Value>.stride { throw .limit(.memory) }
         try call.charge(count)
         let copy = call.heap.makeTable(array: count)
         for index in 1...count { try copy.set(index, table.get(index), call.heap) }
@@ -87,6 +90,9 @@ extension TableLibrary {
         guard count <= min(Int(table.fields.pointee.arrayCapacity), plainMax.elements) else { return false }
         let values = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
         let isNumbers = values[0].isNumber
+        let isBounded = call.heap.state.pointee.limits.boundsTableWork
+        // Looking is work too: the Lua function may fail at its first comparison, and be called again.
+        if isBounded { call.heap.charge(steps: count / 4) }
         for value in values where isNumbers ? !value.isNumber : !value.isString { return false }
         if !isNumbers {
             var bytes = 0
@@ -99,19 +105,20 @@ extension TableLibrary {
         try table.set(1, values[0], call.heap)
         let own = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
         try call.charge(count * (Int.bitWidth - count.leadingZeroBitCount))
-        if isNumbers {
-            sort(own) { $0.asNumber < $1.asNumber }
-        } else {
-            sort(own) { ByteString($0.address).view.compare(ByteString($1.address).view) < 0 }
-        }
-        return true
+        // Some orders make quicksort quadratic. The Lua function takes those over: it counts every comparison and can pause.
+        let depthMax = isBounded ? 4 * (Int.bitWidth - count.leadingZeroBitCount) : .max
+        if isNumbers { return sort(own, depthMax: depthMax) { $0.asNumber < $1.asNumber } }
+        return sort(own, depthMax: depthMax) { ByteString($0.address).view.compare(ByteString($1.address).view) < 0 }
     }
 
+    /// False, with the values in some other order, once a range has been partitioned `depthMax` times.
     @inline(__always)
-    private static func sort(_ values: UnsafeMutableBufferPointer<Value>, _ less: (Value, Value) -> Bool) {
-        var pending = [(low: 0, high: values.count - 1)]
-        while var (low, high) = pending.popLast() {
+    private static func sort(_ values: UnsafeMutableBufferPointer<Value>, depthMax: Int, _ less: (Value, Value) -> Bool) -> Bool {
+        var pending = [(low: 0, high: values.count - 1, depth: 0)]
+        while var (low, high, depth) = pending.popLast() {
             while low < high {
+                if depth == depthMax { return false }
+                depth += 1
                 if less(values[high], values[low]) { values.swapAt(low, high) }
                 if high - low == 1 { break }
                 // As if counted from 1.
@@ -136,13 +143,14 @@ extension TableLibrary {
                 values.swapAt(high - 1, left)
                 // The larger part waits, so there are few that wait.
                 if left - low < high - left {
-                    pending.append((left + 1, high))
+                    pending.append((left + 1, high, depth))
                     high = left - 1
                 } else {
-                    pending.append((low, left - 1))
+                    pending.append((low, left - 1, depth))
                     low = left + 1
                 }
             }
         }
+        return true
     }
 }

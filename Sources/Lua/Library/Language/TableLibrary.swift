@@ -61,6 +61,10 @@ enum TableLibrary {
 
     static func insert(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
+        if call.step > 0 {
+            return try continueInsert(
+                &call, in: table, gap: Int(call.kept(0).asNumber), to: try call.integer(1), filling: call[2])
+        }
         let end = table.length + 1
         switch call.count {
         case 2: try table.set(end, call[1], call.heap)
@@ -68,6 +72,9 @@ enum TableLibrary {
             let place = try call.integer(1)
             var index = max(end, place)
             let (distance, isHuge) = index.subtractingReportingOverflow(place)
+            if !isHuge, try isLongMove(distance, in: table, from: place, call) {
+                return try continueInsert(&call, in: table, gap: index, to: place, filling: call[2])
+            }
             try call.charge(isHuge ? .max / 2 : max(0, distance) / 2)
             while index > place {
                 try table.set(index, table.get(index - 1), call.heap)
@@ -80,16 +87,71 @@ enum TableLibrary {
 
     static func remove(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
+        if call.step > 0 {
+            call.push(call.kept(0))
+            call.push(call.kept(1))
+            return try continueRemove(&call, in: table, gap: Int(call.kept(2).asNumber), end: Int(call.kept(1).asNumber))
+        }
         let end = table.length
         var place = try call.integer(1, default: end)
         if place < 1 || place > end { return }
         call.push(table.get(place))
+        if try isLongMove(end - place, in: table, from: place, call) {
+            call.push(end)
+            return try continueRemove(&call, in: table, gap: place, end: end)
+        }
         try call.charge((end - place) / 2)
         while place < end {
             try table.set(place, table.get(place + 1), call.heap)
             place += 1
         }
         try table.set(end, .nil, call.heap)
+    }
+
+    /// Instructions for moving one element outside the table's array: two hash lookups, and the table grows or is rebuilt every few moves.
+    private static let hashedMoveCost: Int = 16
+
+    /// Whether `insert` or `remove` moves many keys outside the array. Memory doesn't bound their number: a position can be negative, and a table
+    /// with the keys 1, 2, 4, 8… can have a length of two billion. Throws at once if the run can't afford the move.
+    private static func isLongMove(_ distance: Int, in table: Table, from first: Int, _ call: Call) throws(Failure) -> Bool {
+        if distance <= 64 || !call.heap.state.pointee.limits.boundsTableWork { return false }
+        let inArray = max(0, Int(table.fields.pointee.arrayCapacity) - max(first, 1) + 1)
+        let hashed = distance - inArray
+        if hashed <= 64 { return false }
+        try call.heap.requireInstructions(min(hashed, 1 << 56) * hashedMoveCost)
+        return true
+    }
+
+    /// Moves the gap at `gap` towards `target`, shifting the elements in between. False when it is time to pause.
+    private static func move(gap: inout Int, to target: Int, in table: Table, _ heap: Heap) throws(Failure) -> Bool {
+        let (left, direction) = (heap.instructionsLeft, target < gap ? -1 : 1)
+        while gap != target {
+            if heap.isTurnOver(since: left) { return false }
+            heap.charge(steps: table.arrayPlace(Double(gap)) < 0 ? hashedMoveCost : 1)
+            try table.set(gap, table.get(gap + direction), heap)
+            gap += direction
+        }
+        return true
+    }
+
+    private static func continueInsert(_ call: inout Call, in table: Table, gap: Int, to place: Int, filling value: Value)
+        throws(Failure)
+    {
+        var gap = gap
+        if try move(gap: &gap, to: place, in: table, call.heap) { return try table.set(place, value, call.heap) }
+        call.push(gap)
+        call.pause(step: 1)
+    }
+
+    /// The removed value and `end` are pushed already.
+    private static func continueRemove(_ call: inout Call, in table: Table, gap: Int, end: Int) throws(Failure) {
+        var gap = gap
+        if try move(gap: &gap, to: end, in: table, call.heap) {
+            call.top -= 1
+            return try table.set(end, .nil, call.heap)
+        }
+        call.push(gap)
+        call.pause(step: 1)
     }
 
     static func maxn(_ call: inout Call) throws(Failure) {

@@ -36,7 +36,7 @@ extension StringLibrary {
     private static func readDirective(_ format: ByteView, _ place: inout Int) throws(Failure) -> FormatDirective {
         var directive = FormatDirective()
         let start = place
-        flags: while place < format.count {
+        flags: while place < min(format.count, start + 6) {
             switch format[place] {
             case UInt8(ascii: "-"): directive.isLeftAligned = true
             case UInt8(ascii: "+"): directive.hasPlus = true
