@@ -153,6 +153,12 @@ static inline int coracle_aio_take(aio_context_t context, int waits, long long *
 /// Resources used by this process.
 static inline int coracle_getrusage_self(struct rusage *usage) { return getrusage(RUSAGE_SELF, usage); }
 
+/// How often the calling thread has gone to sleep (voluntary context switches); 0 where the kernel doesn't say.
+static inline long coracle_thread_sleeps(void) {
+    struct rusage usage;
+    return syscall(SYS_getrusage, 1L /* RUSAGE_THREAD */, &usage) == 0 ? usage.ru_nvcsw : 0;
+}
+
 /// Whether a signal is ignored.
 static inline int coracle_ignores_signal(int number) {
     struct sigaction action;

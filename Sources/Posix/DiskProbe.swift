@@ -11,9 +11,12 @@ package enum DiskProbe {
         package var typical: Nanoseconds
         /// Whether the writes bypassed the page cache.
         package var isDirect: Bool
+        /// Whether io_submit waits for the disk itself. File systems that can't write asynchronously do that without reporting it.
+        package var submissionBlocks: Bool = false
     }
 
     private static let writes = 12
+    private static let submissions: Int = 8
     private static let name = FileName("probe")
 
     /// Writes a few blocks into a file of its own and removes it.
@@ -35,11 +38,32 @@ package enum DiskProbe {
                 // A very slow disk is known to be one before all are written.
                 if SystemClock.instant() - start > Nanoseconds.milliseconds(500) { break }
             }
+            let blocks = try submissionBlocks(writer, block)
             try steps.remove(name)
             times = times.ordered()
-            return Result(typical: times[times.count / 4], isDirect: writer.isDirect)
+            return Result(typical: times[times.count / 4], isDirect: writer.isDirect, submissionBlocks: blocks)
         } catch {
             throw .directory(path: error.file, operation: error.operation, code: error.code)
         }
+    }
+
+    /// Whether the thread sleeps in every one of a few submissions. Unlike a time, that depends neither on the disk's speed nor on the machine's
+    /// load. A single submission may sleep on any file system, for example to journal the modification time.
+    private static func submissionBlocks(_ writer: BlockWriter, _ block: DiskBlock) throws(DiskFailure) -> Bool {
+        guard let descriptor = try writer.descriptorForDirectWrites(name),
+            let notifier = try? Mailbox<Int>(capacity: 1, isWatched: true),
+            let asyncWriter = AsyncWriter(notifier: notifier.descriptor)
+        else { return false }
+        defer { withExtendedLifetime(notifier) {} }
+        for index in 0..<submissions {
+            let write = AsyncWriter.UnderWay(
+                number: 0, name: name, offset: index * LogOptions.blockBytes, block: block, began: SystemClock.instant())
+            let sleepsBefore = coracle_thread_sleeps()
+            if !asyncWriter.begin(write, descriptor: descriptor) { return false }
+            let hasSlept = coracle_thread_sleeps() > sleepsBefore
+            _ = asyncWriter.takeFinished(waits: true)
+            if !hasSlept { return false }
+        }
+        return true
     }
 }

@@ -6,9 +6,9 @@ import Storage
 /// Who writes the log.
 package enum DiskMode: String, Sendable, CaseIterable {
     /// Async where it is to be had. Otherwise by measured time: inline on a fast disk, on a thread on a slow one, and changed
-    /// when the disk changes.
+    /// when the disk changes. Always on a thread where io_submit blocks.
     case auto
-    /// The kernel, while the loop goes on (io_submit); needs direct writes.
+    /// The kernel, while the loop goes on (io_submit); needs direct writes. Falls back to `thread` where io_submit blocks.
     case async
     /// The loop itself, at the end of its turn.
     case inline
@@ -89,6 +89,8 @@ package final class DiskQueue {
     ) throws(PosixError) {
         self.directory = directory
         self.statistics = statistics
+        // A blocking submission would stop the event loop for as long as the disk stalls.
+        let mode = probe.submissionBlocks && (mode == .auto || mode == .async) ? DiskMode.thread : mode
         modeChooser = DiskModeChooser(mode: mode, probed: probe.typical)
         let writer = BlockWriter(steps: directory.steps, isDirect: probe.isDirect)
         let reports = try Mailbox<Report>(capacity: 3 * DiskQueue.outstandingMax, isWatched: true)

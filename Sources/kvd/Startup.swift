@@ -79,6 +79,11 @@ struct Startup {
                 + "\(directory.path); log writes: \(statistics.diskMode.rawValue), "
                 + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us each when measured"
         )
+        if probe.submissionBlocks && (options.diskMode == .auto || options.diskMode == .async) {
+            logger.log(
+                options.diskMode == .async ? .warning : .notice,
+                "io_submit blocks on this file system (as on btrfs and on ext4 with data=journal), so a thread writes the log")
+        }
         warnOfOpenPeerPort(peers)
         return server
     }
