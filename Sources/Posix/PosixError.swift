@@ -53,11 +53,15 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
+private let raiseDescriptorLimit: String =
+    "raise the limit of open files (ulimit -n, LimitNOFILE or the system's fs.file-max) and start the node again"
+
 /// What to do when a data directory can't be used.
 private func directoryAdvice(_ code: Int32) -> String {
     switch code {
     case EACCES, EPERM, EROFS: "make it writable for this user, or give another directory with --data"
     case ENOSPC, EDQUOT: "free space and start the node again"
+    case EMFILE, ENFILE: raiseDescriptorLimit
     case ENOTDIR: "a file is in the way; give another directory with --data"
     default: "check the path given with --data"
     }
@@ -89,9 +93,17 @@ package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible 
             return "no space left for \(file) (\(operation): \(errorText(code))); the node stops so that nothing acknowledged "
                 + "is lost; free space and start it again"
         }
+        if code == EMFILE || code == ENFILE {
+            return "\(reason); the node stops because it has no file descriptor left; \(raiseDescriptorLimit)"
+        }
         return "\(reason); the node stops, because after a failed write or sync the disk's "
             + "content is not known; check the disk and start it again"
     }
+}
+
+/// What to do about an error that is known only by its `errorText`; nil unless file descriptors ran out.
+package func descriptorAdvice(for reason: String) -> String? {
+    reason == errorText(EMFILE) || reason == errorText(ENFILE) ? raiseDescriptorLimit : nil
 }
 
 /// The system's text for an error number.

@@ -36,7 +36,7 @@ extension Server {
             ? ("client", clientsMax) : purpose == Purpose.web ? ("HTTP", options.webMax) : ("peer", options.peersMax)
         let reason =
             outOfDescriptors
-            ? "the process has no file descriptor left; raise the limit (ulimit -n) or lower --max-clients"
+            ? "the process has no file descriptor left for connections; raise the limit (ulimit -n) or lower --max-clients"
             : "the limit of \(limit) is reached"
         logger.log(.warning, "refused a \(who) connection (\(refusedSinceReport) refused since the last such line): \(reason)")
         refusedSinceReport = 0

@@ -59,6 +59,11 @@ extension SocketBackend {
             sink.refused(on: purpose, outOfDescriptors: false)
             return
         }
+        guard let descriptor = movedBelowCeiling(descriptor) else {
+            refuse(descriptor, sink.refusal(on: purpose, outOfDescriptors: true) ?? "")
+            sink.refused(on: purpose, outOfDescriptors: true)
+            return
+        }
         do throws(PosixError) {
             let socket = try add(descriptor, role: .open, purpose: purpose, bits: streamBits)
             statistics.accepts += 1
@@ -67,6 +72,27 @@ extension SocketBackend {
             statistics.acceptErrors += 1
             sink.refused(on: purpose, outOfDescriptors: true)
         }
+    }
+
+    /// Keeps a new socket out of the descriptors that are reserved for files. Lingering connections, which have sent all their output and
+    /// only wait for the other end to close, make room for it, the oldest first.
+    ///
+    /// - Returns: the socket's descriptor from now on; nil if there is no room, and then `descriptor` is still open.
+    private func movedBelowCeiling(_ descriptor: Int32) -> Int32? {
+        if descriptor < options.descriptorCeiling { return descriptor }
+        for socket in timed {
+            guard let index = index(of: socket), slots[index].role == .closing else { continue }
+            release(index)
+            let moved = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
+            if moved < 0 { return nil }
+            if moved < options.descriptorCeiling {
+                Glibc.close(descriptor)
+                return moved
+            }
+            // A disk thread took the free number first.
+            Glibc.close(moved)
+        }
+        return nil
     }
 
     /// No descriptor is left: gives up the reserve to tell the next connection so. False when even that can't be done.
@@ -97,8 +123,12 @@ extension SocketBackend {
     func endRest(_ index: Int) { setEvents(index, coracle_epollin()) }
 
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
-        let descriptor = StreamSocket.make(family: address.family)
-        if descriptor < 0 { throw .system(operation: "make a socket", code: coracle_errno()) }
+        let made = StreamSocket.make(family: address.family)
+        if made < 0 { throw .system(operation: "make a socket", code: coracle_errno()) }
+        guard let descriptor = movedBelowCeiling(made) else {
+            Glibc.close(made)
+            throw .system(operation: "make a socket", code: EMFILE)
+        }
         let result = address.withRaw { Glibc.connect(descriptor, $0, $1) }
         if result != 0 && coracle_errno() != EINPROGRESS && coracle_errno() != EINTR {
             let code = coracle_errno()

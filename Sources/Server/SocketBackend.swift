@@ -29,7 +29,13 @@ package final class SocketBackend: NetworkBackend {
         package var backlog: Int32 = 511
         /// How long a listener rests when the kernel can't give a connection (no memory, no descriptors at all).
         package var acceptRest = Nanoseconds.milliseconds(100)
-        package init(mode: NetworkMode = .auto) { self.mode = mode }
+        /// Descriptors from this number up are reserved for files (`DescriptorBudget`).
+        package var descriptorCeiling: Int32
+
+        package init(mode: NetworkMode = .auto, descriptorCeiling: Int32 = .max) {
+            self.mode = mode
+            self.descriptorCeiling = descriptorCeiling
+        }
     }
 
     /// What a slot of the table holds.

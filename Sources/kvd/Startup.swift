@@ -9,6 +9,7 @@ import Storage
 struct Startup {
     var options: Options
     let logger: Logger
+    private var socketCeiling: Int32 = .max
 
     /// Exit code when the node could not start.
     static let failed: Int32 = 1
@@ -62,7 +63,8 @@ struct Startup {
         let statistics = node.driverStatistics
         let disk = try DiskQueue(directory: directory, mode: options.diskMode, probe: probe, statistics: statistics)
         let backend = SecureBackend(
-            try SocketBackend(options: .init(mode: options.network), statistics: statistics), options: options.security,
+            try SocketBackend(options: .init(mode: options.network, descriptorCeiling: socketCeiling), statistics: statistics),
+            options: options.security,
             credentials: credentials, logger: logger,
             statistics: statistics)
         let server = try NodeServer(
@@ -116,7 +118,9 @@ struct Startup {
     private func text(_ sockets: [BoundSocket]) -> String { sockets.map(\.address.text).joined(separator: " and ") }
 
     private mutating func raiseLimits() {
-        let fitting = ProcessLimits.makeRoom(forClients: options.server.clientsMax)
+        let budget = DescriptorBudget.claim(forClients: options.server.clientsMax)
+        socketCeiling = budget.socketCeiling
+        let fitting = budget.clients
         if fitting == options.server.clientsMax { return }
         logger.log(
             .warning,
@@ -185,7 +189,7 @@ struct Startup {
                 + "and start the node with an empty one: it gets everything from the others. Else keep it: it may have what nobody else has"
         case .wrongIdentity: "give this node its own directory with --data"
         case .unsupportedVersion: "start the version that wrote it"
-        case .system: "check the disk and the directory's permissions"
+        case .system(_, _, let reason): descriptorAdvice(for: reason) ?? "check the disk and the directory's permissions"
         }
     }
 

@@ -217,12 +217,12 @@ import Testing
 
     @Test func descriptorsAreRaisedAsFarAsAllowed() async {
         await #expect(processExitsWith: .success) {
-            guard ProcessLimits.makeRoom(forClients: 10) == 10 else { exit(2) }
+            guard DescriptorBudget.claim(forClients: 10).clients == 10 else { exit(2) }
             var limit = rlimit()
             getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
             limit.rlim_cur = 256
             setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-            guard ProcessLimits.makeRoom(forClients: 1000) == 1000 else { exit(3) }
+            guard DescriptorBudget.claim(forClients: 1000).clients == 1000 else { exit(3) }
             getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
             guard limit.rlim_cur >= 1000 else { exit(4) }
         }
