@@ -246,6 +246,9 @@ package struct CodeBug: Sendable {
             "cachesEndOnce",
             "Clients that cache are told of the first time without a leader alone: at the next one they keep old values."),
         .init(
+            "partitionedSubscribersStay",
+            "A node without a leader keeps its subscribers connected: they get no messages and never find out."),
+        .init(
             "confirmUnsentHandover",
             "All replies count as handed over when the first has left: what was popped for a slow client is lost with it."),
         // DistributedSnapshot.

@@ -45,6 +45,8 @@ final class ClientConnection {
     var readsInFlight = 0
     /// Whether the next command waits: until earlier ones are answered, there is room, or the client has read.
     var isStalled = false
+    /// It is listed in `Node.paused`.
+    var isPaused: Bool = false
     /// What its next command means depends on the outcome of the last one: it may wait for data, or select a database.
     var awaitsOutcome = false
     /// The state machine keeps something for it (what it waits for, watches, listens to), and is told when it is closed.
@@ -57,6 +59,10 @@ final class ClientConnection {
     var toldName: [UInt8] = []
     /// What was sent to it has left up to this number of `changes`, while messages still wait for it.
     var leftThrough: UInt64?
+    /// Where the messages end in the output of a named subscriber.
+    var receipts: MessageReceipts?
+    /// After an orderly close: the sequence number up to which the client has received all messages.
+    var receivedThrough: UInt64?
     /// Since when more messages wait for it than the soft limit allows.
     var slowSince: Instant?
     /// It was closed with messages waiting for it.

@@ -152,13 +152,20 @@ extension Group {
         guard let batch = reads.gathering, batch.bytes.count <= Group.proposedReadBytesMax else { return false }
         if connection.scriptBatch == batch.number { return false }
         let bytes = batch.bytes.view
-        let mine = batch.reads.filter { $0.connection == connection.id }
+        // A connection's reads are usually the last ones. A search from the front would pass those of all other clients.
+        var (start, missing) = (batch.reads.count, connection.readsInFlight)
+        while start > 0 && missing > 0 {
+            start -= 1
+            if batch.reads[start].connection == connection.id { missing -= 1 }
+        }
+        let mine: [ReadQueue.Read] = batch.reads[start...].filter { $0.connection == connection.id }
         if mine.count != connection.readsInFlight || !node.fitAhead(mine, connection, of: batch) { return false }
         for read in mine {
             decodeArguments(read, bytes)
             node.gatherProposal(.command, node.readArguments, connection, database: read.database)
         }
-        batch.reads.removeAll { $0.connection == connection.id }
+        let others: [ReadQueue.Read] = batch.reads[start...].filter { $0.connection != connection.id }
+        batch.reads.replaceSubrange(start..., with: others)
         connection.readsInFlight -= mine.count
         check(connection.readsInFlight == 0, "all reads of the connection went")
         if batch.reads.isEmpty && batch.logins.isEmpty {

@@ -30,7 +30,7 @@ extension Node {
         }
         connection.isBlocked = true
         blockedClients += 1
-        if halfClosed.contains(connection.id) { closeBlocked(connection) }
+        if connection.hasInputEnded { closeBlocked(connection) }
         regulateReading(connection)
     }
 

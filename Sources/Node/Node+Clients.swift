@@ -192,7 +192,7 @@ extension Node {
         switch resolution {
         case .command(let command):
             if isPaused(command) {
-                paused.append(connection.id)
+                waitForPause(connection)
                 return .mustWait
             }
             if command.runsScript && beginsAsRead(command, connection) { return takeScriptAsRead(connection, command) }
@@ -364,6 +364,7 @@ extension Node {
     func letWaitingWritersGo() {
         if group.hasLetGo || !isRefusingCommands { return }
         group.hasLetGo = true
+        defer { disconnectSubscribers() }
         let waiting = clients.values.filter { ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing }.ordered {
             $0.id < $1.id
         }
@@ -409,7 +410,7 @@ extension Node {
 
     /// An answer was given; if the connection was waiting for it, it goes on at the end of this round.
     func resumeWhenIdle(_ connection: ClientConnection) {
-        if connection.isStalled && !connection.awaitsReader && connection.isIdle && !paused.contains(connection.id) {
+        if connection.isStalled && !connection.awaitsReader && connection.isIdle && !connection.isPaused {
             resumable.append(connection.id)
         }
     }

@@ -32,6 +32,7 @@ extension Node {
     func tellName(_ connection: ClientConnection) {
         if !connection.mayListen || connection.name == connection.toldName || !group.machine.keepsMessages { return }
         connection.toldName = connection.name
+        if connection.receipts == nil { connection.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)
         bytes.append(byte: Notice.listenerNamed.rawValue)
         bytes.append(integer: connection.id.rawValue)
@@ -43,10 +44,44 @@ extension Node {
     /// Lets the state machine forget what it has of a connection that is closed, and remember where it was.
     func tellGone(_ closed: ClientConnection) {
         if !closed.isInState && !closed.isWatching { return }
-        // The client may have gone a little before that was noticed here.
-        var position = marks.changes(.milliseconds(50), before: now.instant)
-        if let left = closed.leftThrough, !closed.output.isEmpty || closed.isCut { position = min(position, left) }
+        // After a broken connection it is not known what arrived: the client may have gone a little before that was noticed here.
+        var position = closed.receivedThrough ?? marks.changes(.milliseconds(50), before: now.instant)
+        if !closed.output.isEmpty || closed.isCut {
+            let sent = closed.isCut ? nil : closed.receipts?.position(received: closed.output.passed, delivered: position)
+            position = min(position, sent ?? closed.leftThrough ?? .max)
+        }
         group.tell(.clientGone, closed.id.rawValue, position)
+    }
+
+    /// A client has closed its connection in an orderly way. A message that was still in flight then counts as not received.
+    func clientAcknowledged(_ id: ConnectionID, except unacknowledged: Int) {
+        guard let connection = clients[id.rawValue], !connection.isClosing else { return }
+        noteOrderlyClose(connection, received: connection.output.passed - unacknowledged)
+    }
+
+    /// Notes which messages a closing subscriber has received, so that the next one of its name does not get them again.
+    ///
+    /// - Parameter bytes: how much of the output the client has received, or is going to.
+    func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
+        guard let receipts = connection.receipts else { return }
+        connection.receivedThrough = receipts.position(received: bytes, delivered: deliveredThrough)
+    }
+
+    /// The sequence number up to which messages are delivered. Those of a suspended script wait for its end.
+    private var deliveredThrough: UInt64 { group.machine.isSuspended ? changesBefore : group.machine.changes }
+
+    /// For checkers: whether any subscriber is connected.
+    package var hasSubscribers: Bool { clients.values.contains { !$0.isClosing && isListening($0) } }
+
+    /// Disconnects all subscribers of a node that has been out of service for `noLeaderGrace`. They get no messages here, and PING would not tell them.
+    func disconnectSubscribers() {
+        let subscribers = clients.values.filter { !$0.isClosing && isListening($0) }.ordered { $0.id < $1.id }
+        if subscribers.isEmpty || isPlanted("partitionedSubscribersStay") { return }
+        log(.warning, "closed \(subscribers.count) subscribers so that they can reconnect to another node: \(group.refusal)")
+        for connection in subscribers {
+            connection.isClosing = true
+            effects.closeClients.append((connection.id, afterOutput: true))
+        }
     }
 
     /// Says up to where named clients have got all messages: when this node has ended, nobody can ask it.
@@ -121,7 +156,12 @@ extension Node {
         let start = connection.output.count
         if start == 0 || connection.leftThrough == nil { connection.leftThrough = changesBefore }
         connection.output.append(message)
-        if !connection.toldName.isEmpty { reached.pushed = group.machine.changes }
+        if !connection.toldName.isEmpty {
+            reached.pushed = group.machine.changes
+            connection.receipts?.note(
+                end: connection.output.passed + connection.output.count, turn: statistics.turns, before: changesBefore,
+                through: deliveredThrough)
+        }
         if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
         answered(connection)
         // While replies are held it is not the client that is slow.

@@ -45,7 +45,7 @@ package final class Node {
     /// Connections whose next command waits for its end.
     var paused: [ConnectionID] = []
     /// Connections in MONITOR, in the order in which they came.
-    var monitors: [ConnectionID] = [] {
+    var monitors: OrderedSet<ConnectionID> = OrderedSet() {
         didSet { group.machine.execution.deliveries.showsCalls = !monitors.isEmpty }
     }
     /// Bytes of all commands that wait for EXEC.
@@ -280,6 +280,7 @@ package final class Node {
         case .clientOpened(let connection, let address, let local): clientOpened(connection, address: address, local: local)
         case .clientBytes(let connection, let bytes): clientBytes(connection, bytes)
         case .clientInputEnded(let connection): clientInputEnded(connection)
+        case .clientAcknowledged(let connection, let unacknowledged): clientAcknowledged(connection, except: unacknowledged)
         case .clientOutputLeft(let connection): clientOutputLeft(connection)
         case .clientOutputLost(let connection): clientOutputLost(connection)
         case .clientClosed(let connection): clientClosed(connection)

@@ -26,6 +26,8 @@ package enum NodeEvent {
     case clientBytes(ConnectionID, ByteView)
     /// The client has ended its sending side and may still read: what it sent is answered, then the connection is closed.
     case clientInputEnded(ConnectionID)
+    /// Precedes `clientInputEnded`: the client's host had received all output that left the node, except the last `unacknowledged` bytes.
+    case clientAcknowledged(ConnectionID, unacknowledged: Int)
     /// The output of a client has left that the node asked about (`NodeEffects.awaitOutput`). It is told once for each time it asks.
     case clientOutputLeft(ConnectionID)
     /// A client was gone before its last output arrived (`NodeEffects.awaitArrival`). `clientClosed` follows.

@@ -99,6 +99,7 @@ enum ParameterTable {
             parameter("pubsub-history-messages", .integer(0...1_000_000), "1000", replicated: true),
             parameter("pubsub-history-bytes", .memory(0...64 << 20), String(1 << 20), replicated: true),
             parameter("pubsub-history-seconds", .integer(0...604_800), "300", replicated: true),
+            parameter("pubsub-resume-by-name", .boolean, "yes", replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),

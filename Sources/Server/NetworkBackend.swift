@@ -91,6 +91,8 @@ package protocol NetworkBackend: AnyObject {
     func hasEnded(_ socket: SocketID) -> Bool
     /// Whether the other end's kernel has all that was sent but for the last `rest` bytes. One whose program has closed the connection takes nothing.
     func hasArrived(_ socket: SocketID, but rest: Int) -> Bool
+    /// How many of the bytes sent the other end's kernel has not acknowledged, or slightly more; nil if that is not known.
+    func unacknowledgedBytes(_ socket: SocketID) -> Int?
     /// Stops or resumes reading from a connection. What was received before is still reported.
     func setReading(_ socket: SocketID, enabled: Bool)
     /// Closes at once; what the kernel has not sent yet may be lost. No `ended` follows.

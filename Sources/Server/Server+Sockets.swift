@@ -86,6 +86,7 @@ extension Server {
         if case .web(let request) = owner(of: socket) { return web[request]?.isAsked ?? false }
         // A client that only ended its sending side waits for its replies; the node says when it has them.
         guard case .client(let connection, isClosing: false) = owner(of: socket) else { return false }
+        if let bytes = backend.unacknowledgedBytes(socket) { deliver(.clientAcknowledged(connection, unacknowledged: bytes)) }
         deliver(.clientInputEnded(connection))
         return true
     }

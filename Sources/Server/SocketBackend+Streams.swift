@@ -93,11 +93,13 @@ extension SocketBackend {
         return coracle_other_end_closed(slots[index].descriptor) != 0
     }
 
-    package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool {
-        guard let index = index(of: socket), slots[index].role == .open else { return false }
+    package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { unacknowledgedBytes(socket).map { $0 <= rest } ?? false }
+
+    package func unacknowledgedBytes(_ socket: SocketID) -> Int? {
+        guard let index = index(of: socket), slots[index].role == .open else { return nil }
         // SIOCOUTQ, by its other name (tcp(7)): bytes that are not acknowledged. What a reset threw away stays counted.
         var count: Int32 = 0
-        return ioctl(slots[index].descriptor, UInt(TIOCOUTQ), &count) == 0 && Int(count) <= rest
+        return ioctl(slots[index].descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : nil
     }
 
     package func setReading(_ socket: SocketID, enabled: Bool) {

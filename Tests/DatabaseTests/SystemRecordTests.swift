@@ -21,7 +21,7 @@ import Testing
 
     /// A state with records of all kinds.
     private static func clients() throws -> WaitingClients {
-        let clients = WaitingClients()
+        let clients = WaitingClients(version: .third)
         let name: (UInt64) -> [[UInt8]] = { client in
             [withUnsafeBytes(of: client.littleEndian) { [UInt8]($0) }, Array((client == 10 ? "other" : "name").utf8)]
         }
@@ -56,6 +56,8 @@ import Testing
         clients.run(4, "script load return(1)")
         clients.run(4, "kv.set-parameter volatile-channels fast* sentinel-master-names orders")
         clients.run(4, "acl setuser app on nopass ~a* +@read (+set %W~b*)")
+        clients.tell(.clusterVersion, 4)
+        clients.run(4, "kv.once id4 incr n")
         clients.absent(2, through: 1)
         return clients
     }

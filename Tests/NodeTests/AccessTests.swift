@@ -155,7 +155,7 @@ private struct Client {
         }
         #expect(app("KV.ONCE 2 SORT a GET b*").contains("denied"))
         let script = "KV.ONCE 3 EVAL \"return redis.call('get','b')\" 0"
-        #expect(admin(script) == "$6 hidden" && app(script).hasPrefix("-ERR this id was given to another command"))
+        #expect(admin(script) == "$6 hidden" && app(script).hasPrefix("-ERR ACL failure in script"))
     }
 
     @Test func connectionsEndWithTheirRightsOnEveryNode() throws {

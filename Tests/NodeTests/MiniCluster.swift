@@ -153,6 +153,13 @@ final class MiniCluster {
         machine.node?.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
     }
 
+    /// The client closes its connection in an orderly way, before the last `unacknowledged` bytes of output have reached it.
+    func closeInOrder(_ client: ConnectionID, _ machine: Machine, unacknowledged: Int = 0) {
+        for event in [NodeEvent.clientAcknowledged(client, unacknowledged: unacknowledged), .clientInputEnded(client)] {
+            machine.node?.handle(event, now: clocks(machine), into: &machine.effects)
+        }
+    }
+
     /// A deaf client reads what its node has for it, and goes on reading.
     func hear(_ client: ConnectionID, _ machine: Machine) {
         deaf.remove(client.rawValue)

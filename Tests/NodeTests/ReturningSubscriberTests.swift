@@ -159,6 +159,76 @@ import Testing
         #expect(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)).isEmpty)
     }
 
+    /// Each connection reads one message and closes at once. The message published between two connections is resumed.
+    @Test(arguments: [false, true]) func nothingIsRepeatedAfterAnOrderlyClose(quits: Bool) {
+        let publisher = client(at: 2)
+        for round in 0..<4 {
+            let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: round % 2)
+            publish(2 * round...2 * round, publisher)
+            #expect(numbers(reader) == (round == 0 ? [0] : [2 * round - 1, 2 * round]))
+            if quits {
+                cluster.send("QUIT\r\n", reader.id, machine(reader.place))
+            } else {
+                cluster.closeInOrder(reader.id, machine(reader.place))
+            }
+            cluster.run(milliseconds: 2)
+            publish(2 * round + 1...2 * round + 1, publisher)
+        }
+    }
+
+    @Test func aMessageInFlightAtAnOrderlyCloseIsResumed() {
+        let publisher = client(at: 2)
+        let first = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
+        publish(1...2, publisher)
+        #expect(numbers(first) == [1, 2])
+        publish(3...4, publisher)
+        cluster.run(milliseconds: 200)
+        cluster.closeInOrder(first.id, machine(0), unacknowledged: cluster.take(first.id, machine(0)).utf8.count)
+        cluster.run(milliseconds: 10)
+        #expect(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)) == [3, 4])
+    }
+
+    @Test func resumingByNameCanBeTurnedOff() {
+        let publisher = client(at: 2)
+        close(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0))
+        #expect(cluster.ask("CONFIG SET pubsub-resume-by-name no", machine(1)) == "+OK\r\n")
+        #expect(cluster.ask("CONFIG GET pubsub-resume-by-name", machine(0)).hasSuffix("no\r\n"))
+        for number in 1...2 {
+            publish(number...number, publisher)
+            let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
+            #expect(numbers(reader).isEmpty)
+            close(reader)
+        }
+        #expect(numbers(client("KV.SUBSCRIBE news FROM 1", at: 0)) == [1, 2], "offsets still work")
+        #expect(cluster.ask("CONFIG SET pubsub-resume-by-name yes", machine(1)) == "+OK\r\n")
+        let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
+        #expect(numbers(reader).isEmpty, "the position from before it was turned off is forgotten")
+        cluster.run(milliseconds: 100)
+        close(reader)
+        publish(3...3, publisher)
+        #expect(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)) == [3])
+    }
+
+    @Test(arguments: [0, 1]) func aPartitionedNodeDisconnectsItsSubscribers(_ place: Int) {
+        let publisher = client(at: 2)
+        let named = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: place)
+        let subscribers = [named, client("PSUBSCRIBE *", at: place), client("HELLO 3", "SSUBSCRIBE news", at: place)]
+        let others = [client("SUBSCRIBE news", "UNSUBSCRIBE", at: place), client("SUBSCRIBE news", at: 2)]
+        func isClosed(_ client: (id: ConnectionID, place: Int)) -> Bool {
+            machine(client.place).closed.contains(client.id.rawValue)
+        }
+        cluster.silent = [order[place]]
+        cluster.run(milliseconds: 4000)
+        publish(1...2, publisher)
+        #expect(subscribers.map(isClosed) == [false, false, false], "an election is no reason to disconnect")
+        cluster.run(milliseconds: 3000)
+        #expect(subscribers.map(isClosed) == [true, true, true] && others.map(isClosed) == [false, false])
+        let second = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
+        cluster.silent = []
+        cluster.run(milliseconds: 3000)
+        #expect(numbers(second) == [1, 2])
+    }
+
     @Test func gapsAreTold() throws {
         let publisher = client("CONFIG SET pubsub-history-messages 3", at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", "SUBSCRIBE quiet", at: 0)

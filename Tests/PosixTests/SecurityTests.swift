@@ -30,6 +30,7 @@ import Testing
         }
         func interject(_ socket: SocketID, from buffer: ByteBuffer) { _ = send(socket, from: buffer) }
         func hasArrived(_ socket: SocketID, but rest: Int) -> Bool { taken - arrived <= rest }
+        func unacknowledgedBytes(_ socket: SocketID) -> Int? { taken - arrived }
         func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
         func dial(_ address: SocketAddress, deadline: Instant) -> SocketID { SocketID(packed: 0) }

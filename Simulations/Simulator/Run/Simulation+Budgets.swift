@@ -21,8 +21,10 @@ extension Simulation {
     func judgeBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         if raft.role == .leader { try judgeProbes(machine, raft) } else { machine.inside.spending.probes.clear() }
         if options.changesMembers { try judgePromotion(machine, raft) }
+        let leaderless = leaderlessTime(machine, node, raft)
+        if options.listenerCount > 0 { try judgeSubscribers(machine, node, leaderless: leaderless) }
         if options.keeperCount > 0 {
-            try judgeCachesWithoutLeader(machine, node, raft)
+            try judgeCaches(machine, node, leaderless: leaderless)
             try judgeCachesAtInstall(machine, node)
         }
         if node.stateFilesWritten != machine.inside.spending.stateFiles { try judgeStateFiles(machine, node) }
@@ -59,17 +61,30 @@ extension Simulation {
         }
     }
 
-    /// Without a leader a node hears of no change, so after a while its clients are told to keep nothing.
-    private func judgeCachesWithoutLeader(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
-        let now = machine.clock.now(at: time).instant
+    /// How long a node has known no leader, by its own clock.
+    private func leaderlessTime(_ machine: Machine, _ node: Node, _ raft: Raft) -> Nanoseconds {
         guard raft.leader == nil, node.maySpeak else {
             machine.inside.spending.leaderlessSince = nil
-            return
+            return Nanoseconds(0)
         }
+        let now = machine.clock.now(at: time).instant
         let since = machine.inside.spending.leaderlessSince ?? now
         machine.inside.spending.leaderlessSince = since
+        return now - since
+    }
+
+    /// Without a leader a node gets no messages, so after a while it disconnects its subscribers.
+    private func judgeSubscribers(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
         // The node may have noticed it a turn later.
-        if now <= since + options.cachesWithoutLeader + options.raft.electionTimeoutMax || node.trackedKeyCount == 0 { return }
+        let allowed = node.options.noLeaderGrace.rawValue + options.raft.electionTimeoutMax.rawValue
+        if leaderless.rawValue <= allowed || !node.hasSubscribers { return }
+        throw Violation(.channel, "node \(machine.id) has long had no leader, and still has subscribers")
+    }
+
+    /// Nor does it hear of changed keys, so after a while its clients are told to keep nothing.
+    private func judgeCaches(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
+        let allowed = options.cachesWithoutLeader.rawValue + options.raft.electionTimeoutMax.rawValue
+        if leaderless.rawValue <= allowed || node.trackedKeyCount == 0 { return }
         throw Violation(.caching, "node \(machine.id) has long had no leader, and lets clients keep \(node.trackedKeyCount) keys")
     }
 

@@ -27,6 +27,9 @@ package struct Users: Sendable {
     package subscript(id id: UInt64) -> User? { id == 0 ? standard : byID[id] }
     package subscript(name name: [UInt8]) -> User? { byName[name] }
 
+    /// The number of users, including `default`.
+    var count: Int { byName.count }
+
     /// In the order of their names.
     package var all: [User] { byName.values.ordered { $0.name.lexicographicallyPrecedes($1.name) } }
 

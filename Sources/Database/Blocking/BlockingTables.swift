@@ -32,14 +32,14 @@ struct WaiterRecords: SystemTable {
     /// What the client has not got yet goes back, too.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
         if let waiter = execution.waiters.waiter(of: client) { execution.forget(waiter) }
-        if execution.handovers.has(client) { execution.takeBack { $0 == client } }
+        execution.takeBack(execution.handovers.newestFirst(of: client))
         execution.observersChanged()
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         let isGone: (ClientReference) -> Bool = { $0.owner == owner && $0.incarnation < incarnation }
         for waiter in execution.waiters.inOrder where isGone(waiter.client) { execution.forget(waiter) }
-        execution.takeBack(isGone)
+        execution.takeBack(execution.handovers.newestFirst(of: owner).filter { isGone($0.client) })
         execution.setAbsent(owner, false)
         execution.observersChanged()
     }

@@ -111,7 +111,7 @@ extension Execution {
 
     /// As `forgetHandovers` did it first: who had not confirmed an element by then was taken for one who had lost it.
     private func dropHandovers(from database: Int) {
-        for (sequence, client) in handovers.newestFirst({ _ in true }) {
+        for (sequence, client) in handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else { continue }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil,
@@ -126,7 +126,7 @@ extension Execution {
     ///   as it is.
     private func rewriteHandovers(_ change: (Int, ByteBuffer) -> Bool) {
         if handovers.isEmpty { return }
-        for (sequence, _) in handovers.newestFirst({ _ in true }) {
+        for (sequence, _) in handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else {
                 return check(false, "what is handed over has a record")
             }
@@ -143,10 +143,10 @@ extension Execution {
     /// Puts back what was taken out for clients that don't get it, the last first, so that all is in its place again.
     ///
     /// - Parameter entry: of what was taken out by entries behind this one alone.
-    func takeBack(behind entry: LogIndex = .zero, _ isMeant: (ClientReference) -> Bool) {
-        if handovers.isEmpty { return }
+    func takeBack(_ pending: [Handovers.Pending], behind entry: LogIndex = .zero) {
+        if pending.isEmpty { return }
         let (outerItem, outerDatabase) = (item, database)
-        for (sequence, client) in handovers.newestFirst(isMeant) { takeBack(sequence, of: client, behind: entry) }
+        for (sequence, client) in pending { takeBack(sequence, of: client, behind: entry) }
         item = outerItem
         select(outerDatabase)
     }
@@ -187,27 +187,43 @@ final class Handovers {
     /// What puts something back.
     static let commands: Set<String> = ["lpush", "rpush", "lrem", "zadd"]
 
-    private var byClient: [ClientReference: [UInt64]] = [:]
+    typealias Pending = (sequence: UInt64, client: ClientReference)
 
-    var isEmpty: Bool { byClient.isEmpty }
+    private struct Place: Comparable {
+        let client: ClientReference
+        let sequence: UInt64
 
-    func add(_ sequence: UInt64, of client: ClientReference) { byClient[client, default: []].append(sequence) }
-
-    func remove(_ sequence: UInt64, of client: ClientReference) {
-        byClient[client]?.removeAll { $0 == sequence }
-        if byClient[client]?.isEmpty == true { byClient[client] = nil }
+        static func < (a: Place, b: Place) -> Bool { a.client != b.client ? a.client < b.client : a.sequence < b.sequence }
     }
 
+    private var places: OrderedSet<Place> = OrderedSet()
+
+    var isEmpty: Bool { places.isEmpty }
+
+    func add(_ sequence: UInt64, of client: ClientReference) { places.insert(Place(client: client, sequence: sequence)) }
+
+    func remove(_ sequence: UInt64, of client: ClientReference) { places.remove(Place(client: client, sequence: sequence)) }
+
     /// Whether a client has something that is not confirmed.
-    func has(_ client: ClientReference) -> Bool { byClient[client] != nil }
+    func has(_ client: ClientReference) -> Bool { places.first(skipping: { $0.client < client })?.client == client }
 
     /// Whether any client of a node has.
-    func hasAny(of node: NodeID) -> Bool { byClient.keys.contains { $0.owner == node } }
+    func hasAny(of node: NodeID) -> Bool { places.first(skipping: { $0.client.owner < node })?.client.owner == node }
 
-    /// What was handed to some clients, the last first.
-    func newestFirst(_ isMeant: (ClientReference) -> Bool) -> [(sequence: UInt64, client: ClientReference)] {
-        var found: [(sequence: UInt64, client: ClientReference)] = []
-        for (client, sequences) in byClient where isMeant(client) { found += sequences.map { ($0, client) } }
-        return found.ordered { $0.sequence > $1.sequence }
+    /// All pending deliveries, the last first.
+    func newestFirst() -> [Pending] { newestFirst(Array(places)) }
+
+    /// Those of one client.
+    func newestFirst(of client: ClientReference) -> [Pending] {
+        newestFirst(places.elements(skipping: { $0.client < client }).prefix { $0.client == client })
+    }
+
+    /// Those of the clients of one node.
+    func newestFirst(of node: NodeID) -> [Pending] {
+        newestFirst(places.elements(skipping: { $0.client.owner < node }).prefix { $0.client.owner == node })
+    }
+
+    private func newestFirst(_ found: [Place]) -> [Pending] {
+        found.ordered { $0.sequence > $1.sequence }.map { ($0.sequence, $0.client) }
     }
 }

@@ -32,6 +32,6 @@ extension StateMachine {
     func nodeAbsent(_ node: NodeID, _ incarnation: Incarnation, lastItem item: UInt64, through entry: LogIndex) {
         guard let session = sessions[node], session.incarnation == incarnation, session.lastApplied == item else { return }
         execution.setAbsent(node, true)
-        execution.takeBack(behind: entry) { $0.owner == node }
+        execution.takeBack(execution.handovers.newestFirst(of: node), behind: entry)
     }
 }

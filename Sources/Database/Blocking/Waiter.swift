@@ -100,7 +100,8 @@ struct WaiterRecord {
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), let length = reader.variable(),
             length <= UInt64(reader.remaining)
         else { return nil }
-        once = OnceID(id: reader.view.slice(reader.offset, Int(length)).array, digest: Digest(high: high, low: low))
+        let id = reader.view.slice(reader.offset, Int(length)).array
+        once = OnceID(id: id, digest: Digest(high: high, low: low), user: user)
         reader.offset += Int(length)
     }
 

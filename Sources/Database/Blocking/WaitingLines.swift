@@ -10,19 +10,9 @@ final class WaitingLine {
         /// The name of a stream's group; nil for all who are no readers of one.
         let group: [UInt8]?
         /// The numbers of the waiters, ascending.
-        fileprivate(set) var sequences: [UInt64] = []
+        fileprivate(set) var sequences: OrderedSet<UInt64> = OrderedSet()
 
         fileprivate init(group: [UInt8]?) { self.group = group }
-
-        /// The place of a waiter, or where it belongs.
-        func place(of sequence: UInt64) -> Int {
-            var (low, high) = (0, sequences.count)
-            while low < high {
-                let middle = (low + high) / 2
-                if sequences[middle] < sequence { low = middle + 1 } else { high = middle }
-            }
-            return low
-        }
     }
 
     let database: Int
@@ -32,6 +22,8 @@ final class WaitingLine {
     fileprivate var queues: [[UInt8]?: Queue] = [:]
     /// Waiters that belong here, those of absent nodes included.
     fileprivate var members = 0
+    /// The waiter that was added last: a command may name a key twice.
+    fileprivate var lastAdded: UInt64?
     /// The key has changed since its waiters were last tried.
     fileprivate var isReady = false
 
@@ -49,36 +41,43 @@ final class WaitingLine {
     fileprivate func enter(_ waiter: Waiter) {
         let queue = queues[waiter.group] ?? Queue(group: waiter.group)
         if queue.sequences.isEmpty { queues[waiter.group] = queue }
-        queue.sequences.insert(waiter.sequence, at: queue.place(of: waiter.sequence))
+        queue.sequences.insert(waiter.sequence)
     }
 
     fileprivate func leave(_ waiter: Waiter) {
-        guard let queue = queues[waiter.group] else { return }
-        let place = queue.place(of: waiter.sequence)
-        guard place < queue.sequences.count, queue.sequences[place] == waiter.sequence else { return }
-        queue.sequences.remove(at: place)
+        guard let queue = queues[waiter.group], queue.sequences.remove(waiter.sequence) else { return }
         if queue.sequences.isEmpty { queues[waiter.group] = nil }
     }
 
     /// The walk through those who stand here, in the order in which they came.
     struct Walk {
-        /// Who is next in each queue; the one who came first is last.
-        private var next: [(sequence: UInt64, queue: Queue)]
+        private struct Head: Comparable {
+            let sequence: UInt64
+            let queue: Queue
+
+            static func == (a: Head, b: Head) -> Bool { a.sequence == b.sequence }
+            static func < (a: Head, b: Head) -> Bool { a.sequence < b.sequence }
+        }
+
+        /// The next waiter of each queue.
+        private var heads: OrderedSet<Head> = OrderedSet()
 
         fileprivate init(_ line: WaitingLine) {
-            next = line.queues.values.map { ($0.sequences[0], $0) }
-            if next.count > 1 { next.sort { $0.sequence > $1.sequence } }
+            for queue in line.queues.values {
+                if let first = queue.sequences.first { heads.insert(Head(sequence: first, queue: queue)) }
+            }
         }
 
         /// The next one, who may have gone meanwhile.
-        mutating func step() -> (sequence: UInt64, queue: Queue)? { next.popLast() }
+        mutating func step() -> (sequence: UInt64, queue: Queue)? {
+            guard let head = heads.first else { return nil }
+            heads.remove(head)
+            return (head.sequence, head.queue)
+        }
 
         /// Goes on in a queue, behind one who stood in it.
         mutating func goOn(in queue: Queue, behind sequence: UInt64) {
-            let place = queue.place(of: sequence + 1)
-            if place == queue.sequences.count { return }
-            let found = queue.sequences[place]
-            next.insert((found, queue), at: (next.firstIndex { $0.sequence < found }) ?? next.count)
+            if let next = queue.sequences.first(skipping: { $0 <= sequence }) { heads.insert(Head(sequence: next, queue: queue)) }
         }
     }
 
@@ -92,8 +91,8 @@ package final class WaitingLines {
     private var waiters: [UInt64: Waiter] = [:]
     private var byClient: [ClientReference: UInt64] = [:]
     private var countByNode: [NodeID: Int] = [:]
-    /// Those with an id of KV.ONCE, in the order in which they came.
-    private var byOnceID: [[UInt8]: [UInt64]] = [:]
+    /// Those with an id of KV.ONCE, by id and `User.id`.
+    private var byOnceID: [[UInt8]: [UInt64: OrderedSet<UInt64>]] = [:]
     /// By a hash of database and key.
     private var lines: [UInt64: [WaitingLine]] = [:]
     private var ready = RingBuffer<WaitingLine>()
@@ -114,8 +113,22 @@ package final class WaitingLines {
     package func waiter(of client: ClientReference) -> Waiter? { byClient[client].flatMap { waiters[$0] } }
 
     /// Who waits with an id of KV.ONCE: more than one, when a client has sent it again.
-    func waiting(with id: [UInt8]) -> [Waiter] { byOnceID[id]?.compactMap { waiters[$0] } ?? [] }
-    func waiting(with id: ByteView) -> [Waiter] { byOnceID.isEmpty ? [] : waiting(with: id.array) }
+    ///
+    /// - Parameter user: nil for all users.
+    func waiting(with id: [UInt8], user: UInt64?) -> [Waiter] {
+        queues(with: id, user: user).flatMap { $0 }.ordered().compactMap { waiters[$0] }
+    }
+
+    /// The digest of the command that waits with an id. All that wait with it have the same one.
+    func digestWaiting(with id: [UInt8], user: UInt64?) -> Digest? {
+        queues(with: id, user: user).compactMap(\.first).min().flatMap { waiters[$0]?.once?.digest }
+    }
+
+    private func queues(with id: [UInt8], user: UInt64?) -> [OrderedSet<UInt64>] {
+        guard let users = byOnceID[id] else { return [] }
+        guard let user else { return Array(users.values) }
+        return users[user].map { [$0] } ?? []
+    }
 
     /// Whether clients of a node wait.
     func hasAny(of node: NodeID) -> Bool { countByNode[node] != nil }
@@ -146,11 +159,12 @@ package final class WaitingLines {
         waiters[waiter.sequence] = waiter
         byClient[waiter.client] = waiter.sequence
         countByNode[waiter.client.owner, default: 0] += 1
-        if let once = waiter.once { byOnceID[once.id, default: []].append(waiter.sequence) }
+        if let once = waiter.once { byOnceID[once.id, default: [:]][once.user, default: OrderedSet()].insert(waiter.sequence) }
         byteCount += waiter.byteCount
         for key in keys {
             let line = line(key, database: waiter.database, type: waiter.type)
-            if waiter.lines.contains(where: { $0 === line }) { continue }
+            if line.lastAdded == waiter.sequence { continue }
+            line.lastAdded = waiter.sequence
             waiter.lines.append(line)
             line.members += 1
         }
@@ -168,7 +182,8 @@ package final class WaitingLines {
         byClient[waiter.client] = nil
         if let count = countByNode[waiter.client.owner] { countByNode[waiter.client.owner] = count == 1 ? nil : count - 1 }
         if let once = waiter.once {
-            byOnceID[once.id]?.removeAll { $0 == waiter.sequence }
+            byOnceID[once.id]?[once.user]?.remove(waiter.sequence)
+            if byOnceID[once.id]?[once.user]?.isEmpty == true { byOnceID[once.id]?[once.user] = nil }
             if byOnceID[once.id]?.isEmpty == true { byOnceID[once.id] = nil }
         }
         byteCount -= waiter.byteCount

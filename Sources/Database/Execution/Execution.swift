@@ -84,6 +84,7 @@ import RESP
     let watchName = ByteBuffer(capacity: 64)
     /// The replies that KV.ONCE repeats.
     @exclusivity(unchecked) var onceWindow = OnceWindow()
+    @exclusivity(unchecked) var userOnceWindows: UserOnceWindows = UserOnceWindows()
     @exclusivity(unchecked) var onceLimits = OnceLimits()
     /// Words and reply of the command that is carried out once.
     let onceArguments = Arguments()
@@ -121,6 +122,7 @@ import RESP
     let historyRecord = ByteBuffer(capacity: 64)
     /// Who can come back, where those who are gone have been, and what the runs with such clients have got.
     @exclusivity(unchecked) var listenerNames = ListenerNames()
+    @exclusivity(unchecked) var namedSubscriptions: NamedSubscriptions = NamedSubscriptions()
     @exclusivity(unchecked) var departureCount = 0
     @exclusivity(unchecked) var listeningRuns: [NodeID: ListeningRun] = [:]
     let returnName = ByteBuffer(capacity: 64)

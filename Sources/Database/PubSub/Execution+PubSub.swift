@@ -45,7 +45,7 @@ extension Execution {
             receivers = receiverCount(topic)
             deliveries.send(to: topic) { $0.message(isShard ? "smessage" : "message", channel, message) }
         }
-        if isShard { return receivers }
+        if isShard || subscriptions.patterns.isEmpty { return receivers }
         for topic in subscriptions.patterns {
             topic.name.withView { pattern in
                 if !globMatch(pattern, channel) { return }
@@ -75,6 +75,7 @@ extension Execution {
     /// Lets a client listen no more; false where it does not.
     @discardableResult
     package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
+        if let member = namedSubscription(kind, name, client) { namedSubscriptions.remove(member) }
         if !subscriptions.remove(kind, name, client) { return false }
         let removed = removeRecord(.subscription, subscriptionKey(kind, name, client))
         check(removed, "a subscription has its record")

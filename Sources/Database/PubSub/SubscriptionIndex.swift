@@ -16,10 +16,10 @@ package struct SubscriptionIndex {
     private var topics: [UInt64: Topic] = [:]
     private var lastNumber: UInt64 = 0
     private var clients: [ClientReference: Listening] = [:]
-    /// How many of them each node has: a leader asks in every turn while a node is away.
-    private var countByNode: [NodeID: Int] = [:]
+    /// The keys of `clients`. A leader asks for those of a node in every turn while that node is away.
+    private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
     /// Patterns in order of their bytes: every published message is held against all of them.
-    private(set) var patterns: [Topic] = []
+    private(set) var patterns: OrderedSet<Topic> = OrderedSet()
     /// Topics by kind.
     package private(set) var topicCounts = ListeningCounts()
     /// Subscriptions of all clients.
@@ -58,9 +58,9 @@ package struct SubscriptionIndex {
             topic.next = topics[hash]
             topics[hash] = topic
             topicCounts[kind] += 1
-            if kind == .pattern { patterns.insert(topic, at: place(of: name)) }
+            if kind == .pattern { patterns.insert(topic) }
         }
-        if clients[client] == nil { countByNode[client.owner, default: 0] += 1 }
+        if clients[client] == nil { subscribers.insert(client) }
         clients[client, default: Listening()].topics[topic.number] = topic
         clients[client, default: Listening()].counts[kind] += 1
         count += 1
@@ -75,7 +75,7 @@ package struct SubscriptionIndex {
         clients[client]?.counts[kind] -= 1
         if clients[client]?.topics.isEmpty == true {
             clients[client] = nil
-            countByNode[client.owner, default: 0] -= 1
+            subscribers.remove(client)
         }
         count -= 1
         byteCount -= name.count
@@ -85,11 +85,7 @@ package struct SubscriptionIndex {
 
     private mutating func drop(_ topic: Topic) {
         topicCounts[topic.kind] -= 1
-        if topic.kind == .pattern {
-            let index = topic.name.withView { place(of: $0) }
-            check(patterns[index] === topic, "a pattern stands in its place")
-            patterns.remove(at: index)
-        }
+        if topic.kind == .pattern { check(patterns.remove(topic), "a pattern is indexed") }
         if topics[topic.hash] === topic {
             topics[topic.hash] = topic.next
             return
@@ -100,14 +96,8 @@ package struct SubscriptionIndex {
         before?.next = topic.next
     }
 
-    private func place(of pattern: ByteView) -> Int {
-        var (low, high) = (0, patterns.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if patterns[middle].name.withView({ $0.compare(pattern) }) < 0 { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    /// The topics of a client, in no particular order.
+    func topics(of client: ClientReference) -> [Topic] { clients[client].map { Array($0.topics.values) } ?? [] }
 
     /// What a client listens to, of one kind, in order of the names.
     package func names(of client: ClientReference, _ kind: TopicKind) -> [[UInt8]] {
@@ -135,12 +125,7 @@ package struct SubscriptionIndex {
     }
 
     /// Whether a client of a node listens to anything.
-    func hasAny(of owner: NodeID) -> Bool { countByNode[owner, default: 0] > 0 }
-
-    /// The clients of a node's runs before one, ascending.
-    func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
-        clients.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
-    }
+    func hasAny(of owner: NodeID) -> Bool { subscribers.hasClients(of: owner, before: Incarnation(.max)) }
 }
 
 /// Numbers by `TopicKind`.

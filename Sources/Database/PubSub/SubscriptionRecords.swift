@@ -33,7 +33,7 @@ struct SubscriptionRecords: SystemTable {
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
-        !execution.subscriptions.clients(of: owner, before: incarnation).isEmpty
+        execution.subscriptions.subscribers.hasClients(of: owner, before: incarnation)
     }
 }
 

@@ -18,7 +18,9 @@ package final class Topic {
     /// Tells it from all others of this index.
     let number: UInt64
     /// Ascending, so that those of one node's run stand together.
-    private(set) var listeners: [ClientReference]
+    private(set) var listeners: OrderedSet<ClientReference> = OrderedSet()
+    /// The number of subscribers on each node that has any, in the order of the nodes.
+    private var counts: [(node: NodeID, count: Int)] = []
     /// Another topic whose name has the same hash.
     var next: Topic?
 
@@ -27,64 +29,50 @@ package final class Topic {
         self.name = name
         self.hash = hash
         self.number = number
-        listeners = [first]
-    }
-
-    private func place(of client: ClientReference) -> Int {
-        var (low, high) = (0, listeners.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if listeners[middle] < client { low = middle + 1 } else { high = middle }
-        }
-        return low
+        _ = add(first)
     }
 
     /// Whether a client listens.
-    package func has(_ client: ClientReference) -> Bool {
-        let place = place(of: client)
-        return place < listeners.count && listeners[place] == client
-    }
+    package func has(_ client: ClientReference) -> Bool { listeners.contains(client) }
 
     /// False where it is there already.
     func add(_ client: ClientReference) -> Bool {
-        let place = place(of: client)
-        if place < listeners.count && listeners[place] == client { return false }
-        listeners.insert(client, at: place)
+        if !listeners.insert(client) { return false }
+        let place = counts.firstIndex { $0.node >= client.owner } ?? counts.count
+        if place == counts.count || counts[place].node != client.owner { counts.insert((client.owner, 0), at: place) }
+        counts[place].count += 1
         return true
     }
 
     /// False where it is not there.
     func remove(_ client: ClientReference) -> Bool {
-        let place = place(of: client)
-        if place == listeners.count || listeners[place] != client { return false }
-        listeners.remove(at: place)
+        guard listeners.remove(client), let place = counts.firstIndex(where: { $0.node == client.owner }) else { return false }
+        counts[place].count -= 1
+        if counts[place].count == 0 { counts.remove(at: place) }
         return true
     }
 
     /// Names each node with a listener once.
-    func forEachNode(_ body: (NodeID) -> Void) {
-        var start = 0
-        while start < listeners.count {
-            let owner = listeners[start].owner
-            body(owner)
-            start = place(of: ClientReference(owner: owner, incarnation: Incarnation(.max), connection: .max))
-            if start < listeners.count && listeners[start].owner == owner { start += 1 }
-        }
-    }
+    func forEachNode(_ body: (NodeID) -> Void) { for (node, _) in counts { body(node) } }
 
     /// Listeners of all runs of a node.
-    func count(of owner: NodeID) -> Int {
-        let start = place(of: ClientReference(owner: owner, incarnation: Incarnation(0), connection: 0))
-        var end = start
-        while end < listeners.count && listeners[end].owner == owner { end += 1 }
-        return end - start
-    }
+    func count(of owner: NodeID) -> Int { counts.first { $0.node == owner }?.count ?? 0 }
 
-    /// Where the listeners of a node's run stand.
-    func range(of owner: NodeID, _ incarnation: Incarnation) -> Range<Int> {
-        let start = place(of: ClientReference(owner: owner, incarnation: incarnation, connection: 0))
-        var end = start
-        while end < listeners.count && listeners[end].owner == owner && listeners[end].incarnation == incarnation { end += 1 }
-        return start..<end
+    /// Calls `body` with the connection of each subscriber on one incarnation of a node, in ascending order.
+    func forEachConnection(of owner: NodeID, _ incarnation: Incarnation, _ body: (UInt64) -> Void) {
+        let start = ClientReference(owner: owner, incarnation: incarnation, connection: 0)
+        for client in listeners.elements(skipping: { $0 < start }) {
+            if client.owner != owner || client.incarnation != incarnation { return }
+            body(client.connection)
+        }
+    }
+}
+
+/// Topics of one kind are ordered by name.
+extension Topic: Comparable {
+    package static func == (a: Topic, b: Topic) -> Bool { a === b }
+
+    package static func < (a: Topic, b: Topic) -> Bool {
+        a.name.withView { first in b.name.withView { first.compare($0) } } < 0
     }
 }

@@ -41,6 +41,7 @@ package struct ClusterParameter: Sendable {
             ClusterParameter(name: "pubsub-history-messages", range: 0...1_000_000) { access(&$0.history.messages, $1) },
             ClusterParameter(name: "pubsub-history-bytes", range: 0...64 << 20) { access(&$0.history.bytes, $1) },
             ClusterParameter(name: "pubsub-history-seconds", range: 0...604_800) { access(&$0.history.seconds, $1) },
+            HistoryLimits.resumeParameter,
         ]
         + ScriptLimits.parameters.map { name, path, range in
             ClusterParameter(name: name, range: range) { path(&$0.scripts, $1) }

@@ -36,3 +36,15 @@ package struct ClientReference: Hashable, Comparable, Sendable {
             connection: UInt64(bigEndian: connection))
     }
 }
+
+extension OrderedSet<ClientReference> {
+    /// The clients of a node's incarnations before `incarnation`, ascending.
+    func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
+        elements(skipping: { $0.owner < owner }).prefix { $0.owner == owner && $0.incarnation < incarnation }
+    }
+
+    /// Whether `clients(of:before:)` finds any.
+    func hasClients(of owner: NodeID, before incarnation: Incarnation) -> Bool {
+        first(skipping: { $0.owner < owner }).map { $0.owner == owner && $0.incarnation < incarnation } ?? false
+    }
+}

@@ -111,11 +111,10 @@ package final class Deliveries {
     func send(to topic: Topic, _ body: (ReplyWriter) -> Void) {
         guard let audience else { return }
         topic.forEachNode(note(awaitedBy:))
-        let range = topic.range(of: audience.owner, audience.incarnation)
-        if range.isEmpty { return }
         let (start, first) = (bytes.count, connections.count)
+        topic.forEachConnection(of: audience.owner, audience.incarnation) { connections.append($0) }
+        if connections.count == first { return }
         body(ReplyWriter(bytes, version: .two))
-        for index in range { connections.append(topic.listeners[index].connection) }
         list.append(.message(start..<bytes.count, to: first..<connections.count))
     }
 

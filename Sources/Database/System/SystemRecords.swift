@@ -30,6 +30,8 @@ package enum SystemRecordKind: UInt8, CaseIterable {
     case sentinelNames = 13
     /// A user with its rules.
     case user = 14
+    /// The reply of a command that is executed once, under its user and id. From cluster version 4 on.
+    case userOnceReply = 17
 }
 
 /// System records: what the state machine keeps besides the data of users, such as waiting commands and subscriptions.

@@ -61,6 +61,7 @@ enum SystemTables {
         HandoverRecords.self,
         WatchRecords.self,
         OnceRecords.self,
+        UserOnceRecords.self,
         ScriptRecords.self,
         SentinelNameRecords.self,
         UserRecords.self,

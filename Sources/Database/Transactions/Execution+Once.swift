@@ -4,7 +4,8 @@ import RESP
 /// KV.ONCE: a command with an id is carried out once; whoever sends it again with the same id, through any node, gets the reply that it had. So a
 /// client whose connection broke may send again what it got no reply for.
 ///
-/// The replies are system records with a deadline (`OnceRecords`), under their ids:
+/// Each user has ids of its own. The replies are system records with an expiry time, under user and id (`UserOnceRecords`). Those stored before cluster
+/// version 4 are under the id alone (`OnceRecords`) and are still found. Both have this value:
 ///
 ///     Digest of the command | UInt64 sequence | UInt8 form | the reply, or its length
 extension Execution {
@@ -50,11 +51,12 @@ extension Execution {
         digest.append(UInt64(database))
         appendUser(to: &digest)
         for index in inner.words..<words.count { digest.append(Digest(words[index], seed: seed)) }
-        if repeatReply(of: id, digest, reply) { return }
+        let sent = OnceID(id: id.array, digest: digest, user: item.user)
+        if repeatReply(of: sent, reply) { return }
         let outer = reply
         // Nothing runs, and the client is expected to load the script and try again.
         if clusterVersion >= .third && lacksScript(inner, words) { return call(inner, words.views, reply: outer) }
-        once(OnceID(id: id.array, digest: digest), outer) { call(inner, words.views, reply: $0, mayWait: mayWait) }
+        once(sent, outer) { call(inner, words.views, reply: $0, mayWait: mayWait) }
     }
 
     /// What is wrong with an id.
@@ -108,7 +110,7 @@ extension Execution {
 
     /// Gives the reply in `onceReply` to all who wait with its id: the same client, from a connection or a node that it has lost.
     func answerOthers(with once: OnceID) {
-        for waiter in waiters.waiting(with: once.id) {
+        for waiter in waiters.waiting(with: once.id, user: scope(of: once)) {
             deliveries.reply(to: waiter.client, version: waiter.version) {
                 write(onceReply.view, onceForm, to: $0)
                 return 0
@@ -118,9 +120,11 @@ extension Execution {
     }
 
     /// Answers for an id that was used already; false where it was not, or where its command waits for data.
-    func repeatReply(of id: ByteView, _ digest: Digest, _ reply: ReplyWriter) -> Bool {
-        guard let known = onceRecord(id) else {
-            if waiters.waiting(with: id).allSatisfy({ $0.once?.digest == digest }) { return false }
+    func repeatReply(of once: OnceID, _ reply: ReplyWriter) -> Bool {
+        guard let known = onceRecord(once) else {
+            guard let digest = waiters.digestWaiting(with: once.id, user: scope(of: once)), digest != once.digest else {
+                return false
+            }
             reply.error("ERR this id was given to another command, which waits for data; this one was not executed")
             return true
         }
@@ -132,7 +136,7 @@ extension Execution {
             return false
         }
         let rest = known.dropFirst(reader.offset)
-        if Digest(high: high, low: low) != digest {
+        if Digest(high: high, low: low) != once.digest {
             reply.error("ERR this id was given to another command, which was executed; this one was not")
             return true
         }
@@ -141,42 +145,85 @@ extension Execution {
     }
 
     /// Remembers that a transaction was not carried out because of its watches: whoever sends it again without them gets the same answer.
-    func rememberLostWatch(_ id: ByteView, _ digest: Digest) { remember(id, digest, .empty, as: .lostWatch) }
+    func rememberLostWatch(_ once: OnceID) { remember(once, .empty, as: .lostWatch) }
 
     /// Whether an id may be used anew: its transaction was not carried out, and comes with new watches or as another one.
-    func mayTryAgain(_ id: ByteView, _ digest: Digest, watches: Bool) -> Bool {
-        guard let known = onceRecord(id), known.count >= Execution.onceHeadBytes,
+    func mayTryAgain(_ once: OnceID, watches: Bool) -> Bool {
+        guard let known = onceRecord(once), known.count >= Execution.onceHeadBytes,
             known[Execution.onceHeadBytes - 1] == OnceForm.lostWatch.rawValue
         else { return false }
-        return watches
-            || Digest(high: known.integer(at: 0, as: UInt64.self), low: known.integer(at: 8, as: UInt64.self)) != digest
+        return watches || Execution.commandDigest(in: known) != once.digest
     }
 
-    private func onceRecord(_ id: ByteView) -> ByteView? {
-        guard let entry = recordEntry(.onceReply, id), isAlive(entry) else { return nil }
-        return entry.bytes
+    private static func commandDigest(in record: ByteView) -> Digest {
+        Digest(high: record.integer(at: 0, as: UInt64.self), low: record.integer(at: 8, as: UInt64.self))
+    }
+
+    /// The user among whose ids this one is looked up; nil while all users share their ids.
+    private func scope(of once: OnceID) -> UInt64? { clusterVersion >= .fourth ? once.user : nil }
+
+    /// The key of a `userOnceReply` record. It depends on the user's name, because ACL LOAD gives every user a new `User.id`.
+    private func userKey(_ once: OnceID) -> [UInt8] {
+        let tag = (access.users[id: once.user]?.name ?? []).withView { Digest($0, seed: seed).low }
+        return withUnsafeBytes(of: tag.littleEndian) { Array($0) } + once.id
+    }
+
+    private func onceRecord(_ once: OnceID) -> ByteView? {
+        if clusterVersion >= .fourth, let entry = userKey(once).withView({ recordEntry(.userOnceReply, $0) }), isAlive(entry) {
+            return entry.bytes
+        }
+        return sharedOnceRecord(once)
+    }
+
+    /// The record of an id that was stored before cluster version 4, unless it may be another user's.
+    ///
+    /// Such a record does not name its user, but the user is part of its digest: an equal digest proves a retry by the same user.
+    private func sharedOnceRecord(_ once: OnceID) -> ByteView? {
+        guard onceWindow.count > 0, let entry = once.id.withView({ recordEntry(.onceReply, $0) }), isAlive(entry) else {
+            return nil
+        }
+        let isOwn = clusterVersion < .fourth || access.users.count == 1 || Execution.commandDigest(in: entry.bytes) == once.digest
+        return isOwn ? entry.bytes : nil
     }
 
     /// Remembers the reply in `onceReply`.
     private func remember(_ once: OnceID) {
         let form = onceReply.count <= Execution.onceReplyBytesMax ? onceForm : .tooLong
-        once.id.withView { remember($0, once.digest, onceReply.view, as: form) }
+        remember(once, onceReply.view, as: form)
     }
 
-    private func remember(_ id: ByteView, _ digest: Digest, _ reply: ByteView, as form: OnceForm) {
-        // One that is due and not removed yet.
-        forgetOnce(id)
+    private func remember(_ once: OnceID, _ reply: ByteView, as form: OnceForm) {
+        let key = clusterVersion >= .fourth ? userKey(once) : nil
+        // The id may still have a record: an expired one, or that of a transaction which lost its watch.
+        if key == nil || sharedOnceRecord(once) != nil { once.id.withView { forgetOnce($0) } }
+        key?.withView { forgetUserOnce($0) }
         let isKept = form != .tooLong
         let sequence = changes + 1
         let value = ByteBuffer(capacity: Execution.onceHeadBytes + (isKept ? reply.count : 8))
-        value.append(integer: digest.high)
-        value.append(integer: digest.low)
+        value.append(integer: once.digest.high)
+        value.append(integer: once.digest.low)
         value.append(integer: sequence)
         value.append(byte: form.rawValue)
         if isKept { value.append(reply) } else { value.append(integer: UInt64(reply.count)) }
-        setRecord(.onceReply, id, value.view, deadline: nowMilliseconds + Int64(onceLimits.seconds) * 1000)
-        onceWindow.add(sequence, id, bytes: id.count + value.count)
-        forgetOldest()
+        let deadline = nowMilliseconds + Int64(onceLimits.seconds) * 1000
+        guard let key else {
+            once.id.withView { id in
+                setRecord(.onceReply, id, value.view, deadline: deadline)
+                onceWindow.add(sequence, id, bytes: id.count + value.count)
+            }
+            return forgetOldest()
+        }
+        key.withView { key in
+            setRecord(.userOnceReply, key, value.view, deadline: deadline)
+            userOnceWindows.add(key, sequence: sequence, valueBytes: value.count)
+            while let oldest = userOnceWindows.excess(over: onceLimits, after: key) { oldest.withView { forgetUserOnce($0) } }
+        }
+    }
+
+    private func forgetUserOnce(_ key: ByteView) {
+        guard let entry = recordEntry(.userOnceReply, key) else { return }
+        userOnceWindows.remove(key, valueBytes: entry.bytes.count)
+        removeRecord(.userOnceReply, key)
     }
 
     /// Forgets the oldest replies beyond the limits.

@@ -4,9 +4,11 @@ import Base
 struct OnceID: Equatable {
     var id: [UInt8]
     var digest: Digest
+    /// `User.id` of the sender.
+    var user: UInt64
 }
 
-/// How long replies of commands that are carried out once are remembered: until one of the limits is reached, the oldest go first.
+/// How many KV.ONCE replies are remembered for one user, and for how long. At a limit the oldest reply is forgotten.
 struct OnceLimits: Equatable {
     var replies = 100_000
     /// Of ids and replies.
@@ -14,7 +16,7 @@ struct OnceLimits: Equatable {
     var seconds = 86_400
 }
 
-/// The order in which those replies came, as an index of the system records of the kind `onceReply`.
+/// The replies stored before cluster version 4, when all users shared one window: the index of the system records of kind `onceReply`.
 struct OnceWindow {
     /// Oldest first. A record may be gone already, by its deadline.
     private var order = RingBuffer<(sequence: UInt64, id: [UInt8])>()

@@ -23,15 +23,18 @@ extension StateMachine {
             return reply.error("ERR the transaction can't be read, nothing of it was executed")
         }
         let client = execution.item.client
-        var digest = Digest()
+        var once: OnceID?
         if let id = item.id {
+            var digest = Digest()
             digest.append(UInt64(execution.item.database))
             execution.appendUser(to: &digest)
             for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
             // Not the flags: whoever sends it again need not watch anything.
             digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
             let watches = item.flags & TransactionItem.watches != 0
-            if !execution.mayTryAgain(id, digest, watches: watches), execution.repeatReply(of: id, digest, reply) {
+            let sent = OnceID(id: id.array, digest: digest, user: execution.item.user)
+            once = sent
+            if !execution.mayTryAgain(sent, watches: watches), execution.repeatReply(of: sent, reply) {
                 execution.stopWatching(client)
                 return
             }
@@ -39,9 +42,9 @@ extension StateMachine {
         // Where the client says that it watches keys and nobody knows of it, its WATCH was refused: what it counts on does not hold.
         let isUnknown = item.flags & TransactionItem.watches != 0 && execution.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown
-        guard let id = item.id else { return holds ? carryOut(item, reply) : reply.nullArray() }
-        if holds { return execution.once(OnceID(id: id.array, digest: digest), reply) { carryOut(item, $0) } }
-        execution.rememberLostWatch(id, digest)
+        guard let once else { return holds ? carryOut(item, reply) : reply.nullArray() }
+        if holds { return execution.once(once, reply) { carryOut(item, $0) } }
+        execution.rememberLostWatch(once)
         reply.nullArray()
     }
 

@@ -42,10 +42,10 @@ struct WatchRecords: SystemTable {
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
-        for client in execution.watches.clients(of: owner, before: incarnation) { execution.stopWatching(client) }
+        for client in execution.watches.clients.clients(of: owner, before: incarnation) { execution.stopWatching(client) }
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
-        !execution.watches.clients(of: owner, before: incarnation).isEmpty
+        execution.watches.clients.hasClients(of: owner, before: incarnation)
     }
 }

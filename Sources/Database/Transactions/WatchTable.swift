@@ -24,10 +24,25 @@ final class WatchTable {
         init(_ client: ClientReference) { self.client = client }
     }
 
+    /// One key of one watcher.
+    private struct Link: Comparable {
+        let watcher: Watcher
+        /// In `watcher.keys`.
+        let index: Int
+
+        static func == (a: Link, b: Link) -> Bool { a.watcher === b.watcher && a.index == b.index }
+
+        static func < (a: Link, b: Link) -> Bool {
+            a.watcher === b.watcher ? a.index < b.index : a.watcher.client < b.watcher.client
+        }
+    }
+
     private let seed: UInt64
     private var watchers: [ClientReference: Watcher] = [:]
-    /// Who watches a key, by the hash of its name and database. Others may have the same one.
-    private var byKey: [UInt64: [Watcher]] = [:]
+    /// The keys of `watchers`.
+    private(set) var clients: OrderedSet<ClientReference> = OrderedSet()
+    /// The intact watchers of a key, by the hash of its name and database. Other keys may have the same hash.
+    private var byKey: [UInt64: OrderedSet<Link>] = [:]
     /// Those that broke since the last `takeBroken`.
     private var broken: [Watcher] = []
     /// Bytes of all keys' names.
@@ -44,24 +59,29 @@ final class WatchTable {
     /// Adds a key, or with nil notes that one has changed already.
     func add(_ key: Key?, of client: ClientReference) {
         let watcher = watchers[client] ?? Watcher(client)
-        watchers[client] = watcher
+        if watchers.updateValue(watcher, forKey: client) == nil { clients.insert(client) }
         guard let key else {
             watcher.isBroken = true
             return
         }
         watcher.keys.append(key)
         byteCount += key.name.count
-        byKey[key.name.withView { slot($0, key.database) }, default: []].append(watcher)
+        let link = Link(watcher: watcher, index: watcher.keys.count - 1)
+        byKey[key.name.withView { slot($0, key.database) }, default: OrderedSet()].insert(link)
+    }
+
+    private func unlink(_ watcher: Watcher) {
+        for (index, key) in watcher.keys.enumerated() {
+            let slot = key.name.withView { self.slot($0, key.database) }
+            byKey[slot]?.remove(Link(watcher: watcher, index: index))
+            if byKey[slot]?.isEmpty ?? false { byKey[slot] = nil }
+        }
     }
 
     /// Drops a client's keys from the index.
     func forgetKeys(_ watcher: Watcher) {
-        for key in watcher.keys {
-            let slot = key.name.withView { self.slot($0, key.database) }
-            if !isPlanted("watchedBytesLeak") { byteCount -= key.name.count }
-            byKey[slot]?.removeAll { $0 === watcher }
-            if byKey[slot]?.isEmpty ?? false { byKey[slot] = nil }
-        }
+        if !watcher.isBroken { unlink(watcher) }
+        if !isPlanted("watchedBytesLeak") { for key in watcher.keys { byteCount -= key.name.count } }
         watcher.keys.removeAll()
     }
 
@@ -69,22 +89,16 @@ final class WatchTable {
     func remove(_ watcher: Watcher) {
         forgetKeys(watcher)
         watchers[watcher.client] = nil
-        broken.removeAll { $0 === watcher }
-    }
-
-    /// The clients of a node's runs before one, in their order.
-    func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
-        watchers.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
+        clients.remove(watcher.client)
     }
 
     /// Breaks those who watch a key that has changed, where `isChange` agrees.
     func changed(_ name: ByteView, _ database: Int, _ isChange: (Key) -> Bool) {
         guard let found = byKey[slot(name, database)] else { return }
-        for watcher in found where !watcher.isBroken {
-            let isBroken = watcher.keys.contains {
-                $0.database == database && $0.name.withView { $0.equals(name) } && isChange($0)
-            }
-            if isBroken { `break`(watcher) }
+        for link in found where !link.watcher.isBroken {
+            let key = link.watcher.keys[link.index]
+            let isBroken = key.database == database && key.name.withView { $0.equals(name) } && isChange(key)
+            if isBroken { `break`(link.watcher) }
             if isBroken && isPlanted("firstWatcherOnly") { return }
         }
     }
@@ -97,6 +111,8 @@ final class WatchTable {
 
     /// Notes that a client has lost its watch.
     func `break`(_ watcher: Watcher) {
+        // Further changes of its keys in the same script or transaction must not visit it again.
+        unlink(watcher)
         watcher.isBroken = true
         broken.append(watcher)
     }
@@ -104,13 +120,14 @@ final class WatchTable {
     func checkInvariants() {
         let keys = watchers.values.flatMap(\.keys)
         check(byteCount == keys.reduce(0) { $0 + $1.name.count }, "the bytes of watched keys are counted")
-        check(keys.count == byKey.values.reduce(0) { $0 + $1.count }, "the index has the watched keys, and no others")
+        let intact = watchers.values.reduce(0) { $0 + ($1.isBroken ? 0 : $1.keys.count) }
+        check(intact == byKey.values.reduce(0) { $0 + $1.count }, "the index has the watched keys, and no others")
     }
 
     /// Those that broke since the last call, in the order of the clients.
     func takeBroken() -> [Watcher] {
         if broken.isEmpty { return [] }
-        let taken = broken.sorted { $0.client < $1.client }
+        let taken = broken.filter { watchers[$0.client] === $0 }.sorted { $0.client < $1.client }
         broken.removeAll()
         return taken
     }

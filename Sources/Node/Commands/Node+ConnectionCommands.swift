@@ -90,6 +90,7 @@ extension Node {
 
     func quit(_ connection: ClientConnection) {
         connection.writer.ok()
+        noteOrderlyClose(connection, received: .max)
         closeAfterOutput(connection)
     }
 

@@ -8,7 +8,7 @@ extension Node {
     func monitor(_ connection: ClientConnection) {
         if !connection.isMonitor {
             connection.isMonitor = true
-            monitors.append(connection.id)
+            monitors.insert(connection.id)
         }
         connection.writer.ok()
     }
@@ -16,7 +16,7 @@ extension Node {
     func stopMonitoring(_ connection: ClientConnection) {
         if !connection.isMonitor { return }
         connection.isMonitor = false
-        monitors.removeAll { $0 == connection.id }
+        monitors.remove(connection.id)
     }
 
     /// Shows the command in `arguments` to the monitors. Administrative commands are not shown, nor passwords.

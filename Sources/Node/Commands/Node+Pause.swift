@@ -45,10 +45,17 @@ extension Node {
             && !group.machine.changesNoData(command, arguments)
     }
 
+    /// Lists a connection whose next command waits for the end of the pause.
+    func waitForPause(_ connection: ClientConnection) {
+        if !connection.isPaused { paused.append(connection.id) }
+        connection.isPaused = true
+    }
+
     /// Lets go on who waited for the end of a pause, when it is there.
     func endPause() {
         guard let pause, now.instant >= pause.until else { return }
         self.pause = nil
+        for id in paused { clients[id.rawValue]?.isPaused = false }
         resumable.append(contentsOf: paused)
         paused.removeAll()
         isTurnWanted = isTurnWanted || !resumable.isEmpty

@@ -95,7 +95,8 @@ extension Node {
             return
                 "ERR the clients of this node would have \(count) prefixes, over the limit of \(options.limits.trackedPrefixesMax)"
         }
-        for (index, prefix) in prefixes.enumerated() {
+        let overlapping = Node.overlapping(prefixes.map(\.array) + present)
+        for (index, prefix) in prefixes.enumerated() where overlapping[index] {
             for other in present where other.withView({ Node.overlap($0, prefix) }) {
                 return
                     "ERR Prefix '\(prefix.text)' overlaps with an existing prefix '\(String(decoding: other, as: UTF8.self))'. "
@@ -107,6 +108,21 @@ extension Node {
             }
         }
         return nil
+    }
+
+    /// Which prefixes overlap with another one. In sorted order a prefix is directly followed by all that begin with it.
+    private static func overlapping(_ prefixes: [[UInt8]]) -> [Bool] {
+        var found = [Bool](repeating: false, count: prefixes.count)
+        var shortest: Int?
+        for index in prefixes.indices.ordered(by: { prefixes[$0].lexicographicallyPrecedes(prefixes[$1]) }) {
+            if let shortest, prefixes[index].starts(with: prefixes[shortest]) {
+                found[shortest] = true
+                found[index] = true
+            } else {
+                shortest = index
+            }
+        }
+        return found
     }
 
     private static func overlap(_ a: ByteView, _ b: ByteView) -> Bool {
@@ -128,7 +144,7 @@ extension Node {
         if !request.options.contains(.broadcasts) { return }
         // Without a prefix all keys are meant, those that have been given stay.
         let prefixes = request.prefixes.isEmpty ? [[]] : request.prefixes.map(\.array)
-        for prefix in prefixes where !tracking.prefixes.contains(prefix) {
+        for prefix in prefixes where !caches.prefixes.has(prefix, connection.id.rawValue) {
             tracking.prefixes.append(prefix)
             caches.prefixes.add(prefix, connection.id.rawValue)
         }

@@ -1,4 +1,5 @@
 import Base
+import Database
 
 /// Which keys this node's clients have read and may keep: whoever changes one, wherever, the entry of the log comes by here. Not replicated.
 ///
@@ -12,8 +13,7 @@ struct TrackingTable {
 
     private struct Item {
         var key: [UInt8]
-        /// Ascending.
-        var clients: [UInt64]
+        var clients: OrderedSet<UInt64>
         /// Its place in `order` is the one with this number.
         var number: UInt64
     }
@@ -35,15 +35,16 @@ struct TrackingTable {
     mutating func add(_ key: ByteView, _ client: UInt64) -> Forgotten? {
         let hash = hash(key, seed: seed)
         var displaced: Forgotten?
-        if let item = items[hash] {
-            if item.key.withView({ $0.equals(key) }) {
+        // The item is not bound to a variable: the insertion would copy its clients.
+        if let known = items[hash]?.key {
+            if known.withView({ $0.equals(key) }) {
                 insert(client, hash)
                 return nil
             }
             displaced = remove(hash)
         }
         lastNumber += 1
-        items[hash] = Item(key: key.array, clients: [client], number: lastNumber)
+        items[hash] = Item(key: key.array, clients: OrderedSet(client), number: lastNumber)
         order.append((hash, lastNumber))
         pairCount += 1
         keyBytes += key.count
@@ -52,15 +53,7 @@ struct TrackingTable {
     }
 
     private mutating func insert(_ client: UInt64, _ hash: UInt64) {
-        guard let clients = items[hash]?.clients else { return }
-        var (low, high) = (0, clients.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if clients[middle] < client { low = middle + 1 } else { high = middle }
-        }
-        if low < clients.count && clients[low] == client { return }
-        items[hash]?.clients.insert(client, at: low)
-        pairCount += 1
+        if items[hash]?.clients.insert(client) == true { pairCount += 1 }
     }
 
     /// Forgets a key that has changed: who has it, ascending. But `keeper` goes on keeping it, and is not among them.
@@ -69,7 +62,7 @@ struct TrackingTable {
         let hash = hash(key, seed: seed)
         guard let item = items[hash], item.key.withView({ $0.equals(key) }) else { return [] }
         if let keeper, item.clients.contains(keeper) {
-            items[hash]?.clients = [keeper]
+            items[hash]?.clients = OrderedSet(keeper)
             pairCount -= item.clients.count - 1
             return item.clients.filter { $0 != keeper }
         }
@@ -94,7 +87,7 @@ struct TrackingTable {
         guard let item = items.removeValue(forKey: hash) else { return nil }
         pairCount -= item.clients.count
         keyBytes -= item.key.count
-        return Forgotten(key: item.key, clients: item.clients)
+        return Forgotten(key: item.key, clients: Array(item.clients))
     }
 
     private mutating func dropGone() {
@@ -114,31 +107,38 @@ struct TrackedPrefixes {
 
     struct Prefix {
         let bytes: [UInt8]
-        /// Ascending.
-        var clients: [UInt64]
+        var clients: OrderedSet<UInt64>
         var changes: [Change] = []
     }
 
     private(set) var all: [Prefix] = []
+    /// Positions in `all`.
+    private var positions: [[UInt8]: Int] = [:]
     private(set) var hasChanges = false
 
     mutating func add(_ bytes: [UInt8], _ client: UInt64) {
-        guard let index = all.firstIndex(where: { $0.bytes == bytes }) else {
-            all.append(Prefix(bytes: bytes, clients: [client]))
-            return
-        }
-        if !all[index].clients.contains(client) {
-            all[index].clients.append(client)
-            all[index].clients = all[index].clients.ordered()
+        if let index = positions[bytes] {
+            all[index].clients.insert(client)
+        } else {
+            positions[bytes] = all.count
+            all.append(Prefix(bytes: bytes, clients: OrderedSet(client)))
         }
     }
 
-    mutating func remove(_ client: UInt64, _ prefixes: [[UInt8]]) {
-        for index in all.indices.reversed() where prefixes.contains(all[index].bytes) {
-            all[index].clients.removeAll { $0 == client }
-            if all[index].clients.isEmpty { all.remove(at: index) }
+    mutating func remove(_ client: UInt64, _ prefixes: some Sequence<[UInt8]>) {
+        for bytes in prefixes {
+            guard let index = positions[bytes] else { continue }
+            all[index].clients.remove(client)
+            if !all[index].clients.isEmpty { continue }
+            all.swapAt(index, all.count - 1)
+            positions[all[index].bytes] = index
+            positions[bytes] = nil
+            all.removeLast()
         }
     }
+
+    /// Whether a client has a prefix.
+    func has(_ bytes: [UInt8], _ client: UInt64) -> Bool { positions[bytes].map { all[$0].clients.contains(client) } ?? false }
 
     mutating func changed(_ key: ByteView, by changer: UInt64) {
         for index in all.indices where all[index].bytes.withView({ begins(key, with: $0) }) {

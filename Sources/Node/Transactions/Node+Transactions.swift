@@ -68,7 +68,7 @@ extension Node {
             return .taken
         }
         if isPaused(command) {
-            paused.append(connection.id)
+            waitForPause(connection)
             return .mustWait
         }
         switch localCommands[command.index] {
@@ -213,7 +213,7 @@ extension Node {
             return .taken
         }
         if transaction.hasWrites, let pause, now.instant < pause.until {
-            paused.append(connection.id)
+            waitForPause(connection)
             return .mustWait
         }
         if isRefusingCommands {

@@ -167,6 +167,11 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         lower.hasArrived(socket, but: stream(of: socket) == nil ? rest : max(0, rest - tlsRecordBytesMax))
     }
 
+    package func unacknowledgedBytes(_ socket: SocketID) -> Int? {
+        // A record adds about 22 bytes to its content. It is not known how many records there are, so only one is deducted.
+        lower.unacknowledgedBytes(socket).map { stream(of: socket) == nil || $0 == 0 ? $0 : max(1, $0 - 22) }
+    }
+
     package func setReading(_ socket: SocketID, enabled: Bool) {
         if stream(of: socket)?.isEndReported != true { lower.setReading(socket, enabled: enabled) }
     }

@@ -19,8 +19,8 @@ final class WaitingClients {
     /// What was handed to clients of node 1 and is not confirmed.
     var handovers: [UInt64] = []
 
-    init() {
-        machine = StateMachine(seed: 5)
+    init(version: ClusterVersion = .newest) {
+        machine = StateMachine(seed: 5, version: version)
         listen()
     }
 

@@ -7,12 +7,16 @@ import Testing
 
 /// A state machine with several clients, each with a connection of its own, and transactions as nodes propose them.
 final class ClientsMachine {
-    private(set) var machine = StateMachine(seed: 7)
+    private(set) var machine: StateMachine
     var now = WallTime(microseconds: 1_700_000_000_000_000)
     var database = 0
+    /// `User.id` of the sender of the next items.
+    var user: UInt64 = 0
     /// Numbers of the items of each node's run.
     private var numbers: [UInt64] = [0, 0, 0, 0]
     private var incarnations: [UInt64] = [1, 1, 1, 1]
+
+    init(version: ClusterVersion = .newest) { machine = StateMachine(seed: 7, version: version) }
 
     func advance(milliseconds: Int64) { now.microseconds += milliseconds * 1000 }
 
@@ -67,7 +71,7 @@ final class ClientsMachine {
         let items = ByteBuffer()
         withArguments(words) {
             CommandBatch.appendItem(
-                kind, database: database, connection: connection, version: version, arguments: $0, to: items)
+                kind, database: database, connection: connection, version: version, user: user, arguments: $0, to: items)
         }
         numbers[node] += 1
         let payload = ByteBuffer()

@@ -123,8 +123,8 @@ import Testing
         #expect(machine.run("KV.ONCE c ZSCORE z a") == "$3|1.5")
     }
 
-    @Test func theWindowIsBounded() throws {
-        let machine = ClientsMachine()
+    @Test(arguments: [ClusterVersion.third, .fourth]) func theWindowIsBounded(_ version: ClusterVersion) throws {
+        let machine = ClientsMachine(version: version)
         machine.machine.execution.onceLimits = OnceLimits(replies: 3, bytes: 1 << 20, seconds: 60)
         for id in 1...4 { machine.run("KV.ONCE \(id) INCR n") }
         #expect(machine.run("KV.ONCE 2 INCR n") == ":2")
@@ -134,7 +134,7 @@ import Testing
         #expect(machine.run("KV.ONCE 4 INCR n") == ":6")
         machine.run("GET n")
         #expect(machine.machine.execution.system.count == 1)
-        #expect(machine.machine.execution.onceWindow.count == 1)
+        #expect(machine.machine.execution.onceWindow.count == (version == .third ? 1 : 0))
         machine.machine.execution.onceLimits.bytes = 100
         for id in 10...20 { machine.run("KV.ONCE \(id) INCR n") }
         #expect(machine.machine.execution.onceWindow.byteCount <= 100)

@@ -158,6 +158,7 @@ extension Execution {
     /// Goes by other limits for the messages that are kept.
     package func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
+        if historyLimits.resumesByName && !limits.resumesByName { forgetDepartures() }
         historyLimits = limits
         if isSwitched { forgetHistory() }
     }

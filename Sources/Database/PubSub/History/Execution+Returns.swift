@@ -14,7 +14,7 @@ extension Execution {
     /// Notes the name of a client that is about to listen.
     func setListenerName(_ name: ByteView, of client: ClientReference) {
         if historyLimits.isOff || name.isEmpty || name.count > HistoryLimits.nameBytesMax { return forgetListenerName(client) }
-        listenerNames.set(name.array, of: client)
+        indexListenerName(name.array, of: client)
         setRecord(.listenerName, clientKey(client), name)
         if listeningRuns[client.owner]?.incarnation != client.incarnation {
             setListeningRun(client.owner, ListeningRun(incarnation: client.incarnation, sequence: changes))
@@ -23,8 +23,30 @@ extension Execution {
 
     private func forgetListenerName(_ client: ClientReference) {
         if listenerNames.name(of: client) == nil { return }
-        listenerNames.remove(client)
+        indexListenerName(nil, of: client)
         removeRecord(.listenerName, clientKey(client))
+    }
+
+    /// Changes a client's name in the indexes; nil removes it.
+    func indexListenerName(_ name: [UInt8]?, of client: ClientReference) {
+        for member in namedSubscriptions(of: client) { namedSubscriptions.remove(member) }
+        if let name { listenerNames.set(name, of: client) } else { listenerNames.remove(client) }
+        for member in namedSubscriptions(of: client) { namedSubscriptions.insert(member) }
+    }
+
+    private func namedSubscriptions(of client: ClientReference) -> [NamedSubscriptions.Member] {
+        subscriptions.topics(of: client).compactMap { topic in topic.name.withView { namedSubscription(topic.kind, $0, client) } }
+    }
+
+    /// A subscription as its record describes it; nil if there is none or the client has no name.
+    func namedSubscription(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> NamedSubscriptions.Member? {
+        guard let name = listenerNames.number(of: client), let number = subscriptions.find(kind, topic)?.number,
+            let value = record(.subscription, subscriptionKey(kind, topic, client))
+        else { return nil }
+        return NamedSubscriptions.Member(
+            cohort: NamedSubscriptions.Cohort(topic: number, name: name, owner: client.owner, incarnation: client.incarnation),
+            since: value.isEmpty ? 0 : value.integer(at: 0, as: UInt64.self), connection: client.connection,
+            sent: value.isEmpty ? nil : value.integer(at: value.count - 8, as: UInt64.self))
     }
 
     private func clientKey(_ client: ClientReference) -> ByteView {
@@ -47,7 +69,7 @@ extension Execution {
     /// Ends the subscriptions of a node's runs before one.
     func listenersGone(of owner: NodeID, before incarnation: Incarnation) {
         let named = listenerNames.clients(of: owner, before: incarnation)
-        let listening = subscriptions.clients(of: owner, before: incarnation)
+        let listening = subscriptions.subscribers.clients(of: owner, before: incarnation)
         if !named.isEmpty || !listening.isEmpty {
             // The state may be older than what runs say of themselves: then the last second is uncertain.
             let last = history.sequence(before: 1000, or: changes)
@@ -105,52 +127,57 @@ extension Execution {
         nowMilliseconds - run.unheardSince < ListeningRun.unheardMilliseconds || waiters.absent.contains(owner)
     }
 
-    /// Up to where a client has got all messages, if its node is not heard of.
-    private func unheardSince(_ client: ClientReference) -> UInt64? {
-        guard let run = listeningRuns[client.owner], run.incarnation == client.incarnation, isUnheard(client.owner, run) else {
+    /// Up to where a cohort's node has delivered all messages, if that node is not heard of.
+    private func unheardSince(_ cohort: NamedSubscriptions.Cohort) -> UInt64? {
+        guard let run = listeningRuns[cohort.owner], run.incarnation == cohort.incarnation, isUnheard(cohort.owner, run) else {
             return nil
         }
         return run.sequence
     }
 
+    /// Up to where all subscribers of those cohorts whose node is not heard of have their messages; nil if there are none.
+    private func reachedByUnheard(_ cohorts: [NamedSubscriptions.Cohort]) -> UInt64? {
+        cohorts.compactMap { cohort in unheardSince(cohort).map { namedSubscriptions.reachedByAll(in: cohort, by: $0) } }.min()
+    }
+
     /// Sends those who came back already what they have missed, and remembers for the others where the client was.
     private func leave(_ client: ClientReference, after sequence: UInt64, isGone: Bool) {
-        guard !historyLimits.isOff, let name = listenerNames.name(of: client) else { return }
-        let namesakes = listenerNames.bearers(of: name).filter { $0 != client }
+        guard historyLimits.resumes, let name = listenerNames.name(of: client) else { return }
         for kind in TopicKind.allCases {
             for topic in subscriptions.names(of: client, kind) {
-                topic.withView { topic in
-                    let sequence = reached(kind, topic, client, by: sequence)
-                    var here = namesakes.filter { subscriptions.find(kind, topic)?.has($0) == true }
-                    // Those whose node is not heard of may be gone, too, or not: both whoever comes next and they go on from here.
-                    let certain = here.filter { unheardSince($0) == nil }
-                    if !certain.isEmpty {
-                        here = certain
-                    } else if isGone {
-                        setDeparture(kind, topic, name, after: min(sequence, firstMissed(kind, topic, client, by: here)))
-                    }
-                    let since = here.map { (client: $0, sequence: completeSince(kind, topic, $0)) }
-                    guard let late = since.filter({ $0.sequence > sequence }).min(by: { $0.sequence < $1.sequence }) else {
-                        return
-                    }
-                    send(
-                        [MissedMessages(kind: kind, topic: topic.array, after: sequence, through: late.sequence)], to: late.client
-                    )
-                    setCompleteSince(kind, topic, late.client, sequence)
-                }
+                topic.withView { leave(kind, $0, client, name, after: sequence, isGone: isGone) }
             }
         }
     }
 
-    /// A client that leaves has not got what came between the end of an earlier one, whose node is not heard of, and its own beginning: up to where the
-    /// earlier one had got everything.
-    private func firstMissed(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, by unheard: [ClientReference])
-        -> UInt64
-    {
-        if clusterVersion < .second { return .max }
-        let start = completeSince(kind, topic, client)
-        return unheard.compactMap { one in unheardSince(one).map { reached(kind, topic, one, by: $0) } }.filter { $0 < start }
-            .min() ?? .max
+    private func leave(
+        _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ name: [UInt8], after seen: UInt64, isGone: Bool
+    ) {
+        guard let own = namedSubscription(kind, topic, client) else { return check(false, "a subscription has its record") }
+        // If its missed messages were sent only later, the client has none of them: it is still where it was to resume.
+        let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
+        var others = namedSubscriptions.cohorts(beside: own)
+        // Those whose node is not heard of may be gone, too, or not: both whoever comes next and they go on from here.
+        let certain = others.filter { unheardSince($0) == nil }
+        if !certain.isEmpty {
+            others = certain
+        } else if isGone {
+            // The client did not get the messages between the end of an earlier subscriber and its own beginning.
+            let earlier = clusterVersion >= .second ? reachedByUnheard(others) ?? .max : .max
+            setDeparture(kind, topic, name, after: earlier < own.since ? min(sequence, earlier) : sequence)
+        }
+        let later = others.compactMap { namedSubscriptions.first(in: $0, after: sequence, beside: own) }
+        guard let late = later.min(by: { $0.since < $1.since }) else { return }
+        send([MissedMessages(kind: kind, topic: topic.array, after: sequence, through: late.since)], to: late.client)
+        setCompleteSince(kind, topic, late.client, sequence)
+    }
+
+    /// Forgets where named subscribers left. After a time without resuming, these positions would repeat messages.
+    func forgetDepartures() {
+        var keys: [[UInt8]] = []
+        forEachRecord(.departure) { key, _, _ in keys.append(key.array) }
+        for key in keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) { key.withView { _ = removeRecord(.departure, $0) } }
+        departureCount = 0
     }
 
     private func departureKey(_ kind: TopicKind, _ topic: ByteView, _ name: [UInt8]) -> ByteView {
@@ -182,7 +209,7 @@ extension Execution {
 
     /// Where a client that has just subscribed goes on; nil where it is nobody's successor.
     package func takeUp(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
-        guard !historyLimits.isOff, let name = listenerNames.name(of: client) else { return nil }
+        guard historyLimits.resumes, let name = listenerNames.name(of: client) else { return nil }
         if let known = record(.departure, departureKey(kind, topic, name)) {
             let sequence = known.integer(at: 0, as: UInt64.self)
             removeRecord(.departure, departureKey(kind, topic, name))
@@ -191,25 +218,10 @@ extension Execution {
             setCompleteSince(kind, topic, client, sequence)
             return MissedMessages(kind: kind, topic: topic.array, after: sequence)
         }
-        let here = listenerNames.bearers(of: name).filter { $0 != client && subscriptions.find(kind, topic)?.has($0) == true }
-        let unheard = here.compactMap { one in unheardSince(one).map { reached(kind, topic, one, by: $0) } }
-        guard unheard.count == here.count, let sequence = unheard.min() else { return nil }
+        let others = namedSubscription(kind, topic, client).map { namedSubscriptions.cohorts(beside: $0) } ?? []
+        guard others.allSatisfy({ unheardSince($0) != nil }), let sequence = reachedByUnheard(others) else { return nil }
         setCompleteSince(kind, topic, client, sequence)
         return MissedMessages(kind: kind, topic: topic.array, after: sequence)
-    }
-
-    /// From where on a client of a name has got everything of a channel or pattern.
-    private func completeSince(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> UInt64 {
-        guard let value = record(.subscription, subscriptionKey(kind, topic, client)), !value.isEmpty else { return 0 }
-        return value.integer(at: 0, as: UInt64.self)
-    }
-
-    /// Up to where a client has got everything of a channel or pattern, when it was last seen at `sequence`. If what it had missed was sent only later, it
-    /// has got none of that: it is still where it was to go on.
-    private func reached(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, by sequence: UInt64) -> UInt64 {
-        guard let value = record(.subscription, subscriptionKey(kind, topic, client)), !value.isEmpty else { return sequence }
-        let sent = value.integer(at: value.count - 8, as: UInt64.self)
-        return sequence <= sent ? value.integer(at: 0, as: UInt64.self) : sequence
     }
 
     /// Notes from where on a client gets everything; and when what it had missed of that is sent, which is now.
@@ -217,6 +229,8 @@ extension Execution {
         let value = ByteBuffer(capacity: 16)
         value.append(integer: sequence)
         if sequence < changes { value.append(integer: changes) }
+        if let member = namedSubscription(kind, topic, client) { namedSubscriptions.remove(member) }
         setRecord(.subscription, subscriptionKey(kind, topic, client), value.view)
+        if let member = namedSubscription(kind, topic, client) { namedSubscriptions.insert(member) }
     }
 }

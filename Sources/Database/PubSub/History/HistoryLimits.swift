@@ -4,8 +4,20 @@ package struct HistoryLimits: Equatable {
     /// Of the messages of one channel, with their names.
     var bytes = 1 << 20
     var seconds = 300
+    /// `pubsub-resume-by-name`.
+    var resumesByName: Bool = true
 
     package var isOff: Bool { messages == 0 || bytes == 0 || seconds == 0 }
+
+    /// Whether a named subscriber continues where the last one of its name left.
+    var resumes: Bool { resumesByName && !isOff }
+
+    static let resumeParameter: ClusterParameter = ClusterParameter(
+        name: "pubsub-resume-by-name", range: 0...1, words: ["no", "yes"], version: .fourth
+    ) { values, value in
+        if let value { values.history.resumesByName = value == 1 }
+        return values.history.resumesByName ? 1 : 0
+    }
 
     /// Bytes of all channels.
     static let allBytesMax = 64 << 20

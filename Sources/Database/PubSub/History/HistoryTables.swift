@@ -63,10 +63,11 @@ struct ListenerNameRecords: SystemTable {
 
     static func index(_ execution: Execution) {
         execution.listenerNames = ListenerNames()
+        execution.namedSubscriptions = NamedSubscriptions()
         execution.forEachRecord(kind) { key, name, _ in
             var reader = ByteReader(key)
             guard let client = ClientReference(&reader) else { return check(false, "the record of a name can be read") }
-            execution.listenerNames.set(name.array, of: client)
+            execution.indexListenerName(name.array, of: client)
         }
     }
 }

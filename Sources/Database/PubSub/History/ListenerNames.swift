@@ -3,26 +3,26 @@ import Base
 /// The names that clients who listen have given themselves: the index of the system records of kind `listenerName`.
 struct ListenerNames {
     private var names: [ClientReference: [UInt8]] = [:]
-    /// Ascending.
-    private var bearers: [[UInt8]: [ClientReference]] = [:]
+    /// For each name in use, a number that stands for it on this node, and how many clients have it.
+    private var uses: [[UInt8]: (number: UInt64, count: Int)] = [:]
+    private var lastNumber: UInt64 = 0
 
     func name(of client: ClientReference) -> [UInt8]? { names[client] }
 
-    /// All clients of a name, ascending.
-    func bearers(of name: [UInt8]) -> [ClientReference] { bearers[name] ?? [] }
+    /// The number of a client's name (`NamedSubscriptions`).
+    func number(of client: ClientReference) -> UInt64? { names[client].flatMap { uses[$0]?.number } }
 
     mutating func set(_ name: [UInt8], of client: ClientReference) {
         remove(client)
         names[client] = name
-        var all = bearers[name] ?? []
-        all.insert(client, at: all.firstIndex { client < $0 } ?? all.count)
-        bearers[name] = all
+        lastNumber += 1
+        let use = uses[name] ?? (lastNumber, 0)
+        uses[name] = (use.number, use.count + 1)
     }
 
     mutating func remove(_ client: ClientReference) {
-        guard let name = names.removeValue(forKey: client) else { return }
-        bearers[name]?.removeAll { $0 == client }
-        if bearers[name]?.isEmpty == true { bearers[name] = nil }
+        guard let name = names.removeValue(forKey: client), let use = uses[name] else { return }
+        uses[name] = use.count > 1 ? (use.number, use.count - 1) : nil
     }
 
     /// The clients of a node's runs before one, ascending.

@@ -1,0 +1,111 @@
+/// A set that keeps its elements in ascending order: the building block of the indexes over system records and clients.
+///
+/// Elements lie in sorted pages of bounded size. A search is two binary searches, and an insertion or removal moves the elements of one page, so
+/// N clients that come or go cost N log N and not N². A set of up to one page is a single array.
+package struct OrderedSet<Element: Comparable>: Sequence {
+    private static var pageCountMax: Int { 64 }
+
+    /// All pages but the last. None is empty.
+    private var pages: [[Element]] = []
+    /// The largest elements. Empty only in an empty set.
+    private var tail: [Element] = []
+    package private(set) var count: Int = 0
+
+    package init() {}
+
+    package init(_ element: Element) { (tail, count) = ([element], 1) }
+
+    package var isEmpty: Bool { count == 0 }
+    package var first: Element? { page(0).first }
+    package var last: Element? { tail.last }
+
+    private func page(_ number: Int) -> [Element] { number < pages.count ? pages[number] : tail }
+
+    /// The position of the first element for which `isBefore` is false; the end of the last page if there is none.
+    private func position(skipping isBefore: (Element) -> Bool) -> (page: Int, index: Int) {
+        var (low, high) = (0, pages.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if isBefore(pages[middle][pages[middle].count - 1]) { low = middle + 1 } else { high = middle }
+        }
+        let (number, elements) = (low, page(low))
+        (low, high) = (0, elements.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if isBefore(elements[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return (number, low)
+    }
+
+    private func element(at position: (page: Int, index: Int)) -> Element? {
+        let elements = page(position.page)
+        return position.index < elements.count ? elements[position.index] : nil
+    }
+
+    package func contains(_ element: Element) -> Bool { first(skipping: { $0 < element }) == element }
+
+    /// The first element for which `isBefore` is false. It must be true of a prefix of the set and of nothing else.
+    package func first(skipping isBefore: (Element) -> Bool) -> Element? { element(at: position(skipping: isBefore)) }
+
+    /// The elements from `first(skipping:)` on.
+    package func elements(skipping isBefore: (Element) -> Bool) -> Iterator {
+        Iterator(set: self, position: position(skipping: isBefore))
+    }
+
+    /// Returns false if the set already has the element.
+    @discardableResult
+    package mutating func insert(_ element: Element) -> Bool {
+        let place = position { $0 < element }
+        if self.element(at: place) == element { return false }
+        count += 1
+        let lower =
+            place.page < pages.count
+            ? OrderedSet.insert(element, at: place.index, into: &pages[place.page])
+            : OrderedSet.insert(element, at: place.index, into: &tail)
+        if let lower { pages.insert(lower, at: place.page) }
+        return true
+    }
+
+    /// Returns the lower half of a page that had to be split.
+    private static func insert(_ element: Element, at index: Int, into page: inout [Element]) -> [Element]? {
+        page.insert(element, at: index)
+        if page.count <= pageCountMax { return nil }
+        let lower = Array(page[..<(pageCountMax / 2)])
+        page = Array(page[(pageCountMax / 2)...])
+        return lower
+    }
+
+    /// Returns false if the set does not have the element.
+    @discardableResult
+    package mutating func remove(_ element: Element) -> Bool {
+        let place = position { $0 < element }
+        if self.element(at: place) != element { return false }
+        count -= 1
+        if place.page < pages.count {
+            pages[place.page].remove(at: place.index)
+            if pages[place.page].isEmpty { pages.remove(at: place.page) }
+        } else {
+            tail.remove(at: place.index)
+            if tail.isEmpty, let previous = pages.popLast() { tail = previous }
+        }
+        return true
+    }
+
+    package func makeIterator() -> Iterator { Iterator(set: self, position: (0, 0)) }
+
+    package struct Iterator: IteratorProtocol, Sequence {
+        fileprivate let set: OrderedSet
+        fileprivate var position: (page: Int, index: Int)
+
+        package mutating func next() -> Element? {
+            if position.page < set.pages.count && position.index == set.pages[position.page].count {
+                position = (position.page + 1, 0)
+            }
+            guard let element = set.element(at: position) else { return nil }
+            position.index += 1
+            return element
+        }
+    }
+}
+
+extension OrderedSet: Sendable where Element: Sendable {}

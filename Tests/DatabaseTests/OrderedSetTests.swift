@@ -1,0 +1,27 @@
+import Base
+import Testing
+
+@testable import Database
+
+@Suite struct OrderedSetTests {
+    /// The set grows over many pages and shrinks to nothing again.
+    @Test(arguments: 1...3) func matchesASortedArray(_ seed: UInt64) {
+        var random = RandomGenerator(seed: seed)
+        var (set, model) = (OrderedSet<Int>(), Set<Int>())
+        for step in 0..<3000 {
+            let element = random.index(below: 1000)
+            if random.chance(step < 1500 ? 4 : 1, in: 5) {
+                #expect(set.insert(element) == model.insert(element).inserted)
+            } else {
+                #expect(set.remove(element) == (model.remove(element) != nil))
+            }
+            if step % 100 != 0 { continue }
+            let sorted = model.sorted()
+            #expect(Array(set) == sorted && set.count == sorted.count && set.first == sorted.first && set.last == sorted.last)
+            #expect(Array(set.elements(skipping: { $0 < element })) == sorted.filter { $0 >= element })
+            #expect(set.contains(element) == model.contains(element))
+        }
+        for element in seed == 1 ? model.sorted().reversed() : model.sorted() { #expect(set.remove(element) == true) }
+        #expect(set.isEmpty && set.first == nil && Array(set).isEmpty)
+    }
+}
