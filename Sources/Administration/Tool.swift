@@ -321,7 +321,8 @@ package enum Tool {
                     ToolCommand(
                         "fetch", on: .server, abstract: "Collects a snapshot that the nodes still have into a directory.",
                         discussion: """
-                            Each node keeps its parts of the last 8 snapshots, and the node that began one its manifest. The exit code is 0 when \
+                            Each node keeps its parts of the last 8 snapshots while it has the disk space, except those that a schedule has stored. \
+                            The node that began a snapshot keeps its manifest. The exit code is 0 when \
                             the snapshot is complete and all of it was fetched.
                             """,
                         declares: [allowMissing, snapshotID, snapshotDirectory],
@@ -339,7 +340,8 @@ package enum Tool {
                         abstract: "Takes a snapshot at every interval until it is stopped, and removes old ones.",
                         discussion: """
                             For a service manager: stays in the foreground, ends at SIGTERM. The first one is taken at once. The leader's node begins it, any \
-                            other where there is no leader. Each is verified; only then older ones beyond --keep go. One that failed removes \
+                            other where there is no leader. Each is verified; only then are the nodes' copies and older ones beyond --keep \
+                            removed. One that failed removes \
                             nothing. Those with missing parts have '-partial' behind their names and are counted by themselves.
 
                                 kvctl snapshot schedule --every 15m --keep 96 /backups

@@ -16,14 +16,30 @@ extension Node {
 
     /// The driver says how much room the disk has, several times a second.
     func noteRoom(free: UInt64, fileSystem: UInt64) {
-        (room.free, room.fileSystem) = (free, fileSystem)
+        (room.free, room.fileSystem) = (free + UInt64(archive.space.measured()), fileSystem)
         let state = group.machine.usedMemory
         // What comes until the next look takes room in the log, and in the state file.
         let growth = log.writtenBytes - writtenAtLook
         writtenAtLook = log.writtenBytes
         room.needed = Node.roomMin + UInt64(roomForState + min(state, options.log.segmentBytes) + 4 * growth)
         if lacksSegment && free > room.needed + UInt64(options.log.segmentBytes) { lookForRoomAt = now.instant }
+        keepReserveFromSnapshots()
         judgeRoom()
+    }
+
+    /// The free space that snapshot parts never take: the reserve with the margin at which writes resume, and the log's next segment if the
+    /// log needs one. So parts are dropped before a write is refused.
+    var spaceDeniedToSnapshots: UInt64 {
+        let reserve = keptBack(on: room)
+        return reserve + reserve / 4 + UInt64(log.isSpareReady ? 0 : options.log.segmentBytes)
+    }
+
+    /// What this node's files take.
+    var diskUsageInWords: String {
+        let stateFiles = group.files.files.reduce(group.files.writing?.writer.byteCount ?? 0) { $0 + $1.byteCount }
+        let parts = partJobs.reduce(archive.partBytes) { $0 + $1.writer.byteCount }
+        return "node \(id) uses \(log.diskBytes >> 20) MiB for its log, \(stateFiles >> 20) MiB for state files and "
+            + "\(parts >> 20) MiB for snapshot parts"
     }
 
     /// What state files will take: two are kept beside the one that is written, and without them the log does not become shorter.
@@ -37,7 +53,10 @@ extension Node {
     func segmentRefused(_ number: UInt64, _ reason: String) -> Bool {
         guard log.segmentRefused(number) else { return false }
         if !isIncarnationDurable { endWithoutRoom(reason) }
-        lacksSegment = true
+        // Where dropping snapshot parts may help, the log tries once more before the node counts as short of space.
+        let partBytes = archive.partBytes
+        keepReserveFromSnapshots()
+        if archive.partBytes == partBytes { lacksSegment = true }
         lookForRoomAt = now.instant + Node.roomInterval
         judgeRoom()
         return true
@@ -118,7 +137,7 @@ extension Node {
         if room.standing != before {
             lookForRoomAt = lookForRoomAt ?? now.instant
             isTurnWanted = true
-            let figures = "\(room.free >> 20) MiB are free, and \((shared >> 20) + 1) MiB are kept back for the nodes on it"
+            let figures = "\(room.free >> 20) MiB are free, the reserve is \((shared >> 20) + 1) MiB, and \(diskUsageInWords)"
             if room.standing == .enough {
                 hasSaidWithoutPlace = false
                 log(.notice, "the disk has room again: \(figures)")
@@ -162,7 +181,7 @@ extension Node {
         if room.standing != .enough { short.append((id, room)) }
         if short.isEmpty { return "the disks have room" }
         return short.ordered { $0.0 < $1.0 }.map { node, room in
-            "node \(node) has \(room.free >> 20) MiB of disk left and keeps back \((keptBack(on: room) >> 20) + 1)"
+            "node \(node) has \(room.free >> 20) MiB of disk free and needs a reserve of \((keptBack(on: room) >> 20) + 1) MiB"
         }.joined(separator: ", ")
     }
 
@@ -183,7 +202,7 @@ extension Node {
     }
 
     var roomError: String {
-        "DISKFULL \(roomInWords); the command was not executed. Delete data, or free space: then writes go on"
+        "DISKFULL \(roomInWords); \(diskUsageInWords). The command was not executed. Delete data or free disk space, and writes resume"
     }
 
     /// Whether the command in `arguments` may make the data grow.

@@ -58,6 +58,24 @@ extension ClusterTests {
             }
         }
 
+        /// Eight parts of 4 MB do not fit beside the data and the reserve.
+        @Test func repeatedSnapshotsDoNotStopWrites() throws {
+            let disk = try SmallDisk(megabytes: 48)
+            let options = TestCluster.Options(nodes: 1, wrappers: [1: disk.wrapper], dataPaths: [1: "\(disk.path)/data"])
+            try TestCluster.run(options) { cluster in
+                let client = try cluster[1].connect()
+                for number in 0..<400 { #expect(try client.call("SET", "key:\(number)", Self.value(number)) == .ok) }
+                for round in 0..<10 {
+                    let backup = "\(cluster.directory.path)/backup-\(round)"
+                    let taken = try Run([Programs.tool, "--server", "\(cluster[1].clientPort)", "snapshot", "take", backup])
+                    #expect(taken.ending == .exited(0), "\(taken)")
+                    #expect(try client.call("SET", "round", "\(round)") == .ok)
+                }
+                let log = TemporaryDirectory.tail(cluster[1].logPath, bytes: 1 << 20)
+                #expect(log.contains("to keep the disk reserve free") && !log.contains("refused"), "\(log)")
+            }
+        }
+
         /// What may still be written fills the log: it becomes short again by itself, and nothing is refused for good.
         @Test func writesThatTakeNoRoomCanNotFillTheDiskForGood() throws {
             let disk = try SmallDisk(megabytes: 40)

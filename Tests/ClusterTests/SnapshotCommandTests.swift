@@ -179,6 +179,9 @@ extension ClusterTests {
                 names(shelf).filter { $0.hasPrefix("2") && !$0.hasPrefix("2020") && !$0.contains(".") && !$0.contains("partial") }
             }
             try eventually("four snapshots are taken", seen: seen) { lines(output, "verified") >= 4 }
+            // The nodes have removed what is verified.
+            let first = try #require(seen().firstMatch(of: /snapshot (\d+) of node/)).1
+            #expect(try !cluster.expect("snapshot", "list").contains(first))
             let second = try Run(words)
             #expect(second.ending == .exited(1) && second.errors.contains("another 'kvctl snapshot schedule'"), "\(second)")
             try eventually("two are kept", seen: seen) { whole().count == 2 }

@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import DistributedSnapshot
 import Node
 import Storage
 
@@ -107,6 +108,8 @@ final class Machine {
     var hasLostTail = false
     /// Parts of snapshots went with it.
     var hasLostFiles = false
+    /// Snapshots whose parts the node dropped to free disk space.
+    var droppedParts: [SnapshotID] = []
     /// Its log has had an entry: whoever talks to it knows that the cluster is not new.
     var hasLog = false
     /// What its disk held at some earlier moment.

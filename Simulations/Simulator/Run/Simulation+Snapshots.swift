@@ -34,6 +34,7 @@ extension Simulation {
                 note("node \(machine.id) has its part of snapshot \(part.id)")
                 cuts.makes(machine.index, part)
             case .partStored(let id): try readPartBack(id, machine)
+            case .partDropped(let id): machine.droppedParts.append(id)
             case .concluded(let manifest):
                 note("snapshot \(manifest.id) is \(manifest.outcome), strict: \(manifest.isStrict)")
                 try cuts.concludes(manifest)
@@ -61,11 +62,11 @@ extension Simulation {
         try cuts.finds(part, machine.index)
     }
 
-    /// A part that a manifest names. Nil where it may be gone: the disk has rotted, or the node keeps later ones.
+    /// A part that a manifest names. Nil where it may be gone: the disk has rotted, the node keeps later ones, or it needed the space.
     func reportedPart(_ id: SnapshotID, of machine: Machine) throws(Violation) -> SnapshotPartFile? {
         if machine.isSpoiled || machine.hasLostFiles { return nil }
         if machine.disk.files[SnapshotFile.part(id).name] == nil {
-            if cuts.recordsBehind(id, machine.index) >= SnapshotFile.keptMax { return nil }
+            if cuts.recordsBehind(id, machine.index) >= SnapshotFile.keptMax || machine.droppedParts.contains(id) { return nil }
             throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), and it is gone")
         }
         do throws(StorageError) {

@@ -64,6 +64,18 @@ struct SnapshotCollector {
         return collected
     }
 
+    /// Has the nodes remove their files of a snapshot that is safely stored. Returns a line for each node that may still have them.
+    mutating func removeFromNodes(_ collected: Collected) -> [String] {
+        var notes: [String] = []
+        for node in Set(collected.parts.map(\.node) + [Int(id.initiator.rawValue)]).sorted() {
+            do throws(Failure) { _ = try servers[node]?.ask("REMOVE", "\(id)") } catch {
+                if error == .stopped { break }
+                notes.append("node \(node) may keep its files of snapshot \(id) until it needs the space: \(error.message)")
+            }
+        }
+        return notes
+    }
+
     /// Bytes that the parts have together, for the progress bar; a node that does not answer counts nothing.
     private mutating func size(of manifest: SnapshotManifest) -> Int {
         var total = 0
@@ -80,7 +92,7 @@ struct SnapshotCollector {
     ) throws(Failure) -> Int {
         guard var server = servers[node] else { throw Failure("it is not a node of this cluster") }
         guard let facts = try server.status(id), facts.partBytes > 0 else {
-            throw Failure("the node has it no longer; it keeps those of its last 8 snapshots")
+            throw Failure("the node has it no longer; it keeps the parts of its last 8 snapshots while it has the disk space")
         }
         let file = try target.file("node-\(node).part")
         var reader = StateFileReader(

@@ -5,7 +5,7 @@ import DistributedSnapshot
 import Glibc
 import Node
 
-/// `kvctl snapshot schedule DIR`: takes a snapshot at once and then at every interval, verifies it, and only then removes older ones. Stays in the foreground until
+/// `kvctl snapshot schedule DIR`: takes a snapshot at once and then at every interval, verifies it, and only then removes older ones and the nodes' copies. Stays in the foreground until
 /// SIGINT, SIGTERM or SIGHUP.
 struct SnapshotSchedule {
     private var cluster: ClusterFile
@@ -72,7 +72,8 @@ struct SnapshotSchedule {
             let name = ShelfName(moment: unfinished.moment, id: id, isPartial: isPartial)
             try shelf.keep(unfinished, as: name)
             let seconds = Double((monotonicNow() - began).rawValue) / 1e9
-            report(collected, shelf.path(of: name), by: server.node.id, seconds, try shelf.trim(keep: keep, newest: name))
+            let notes = try collector.removeFromNodes(collected) + shelf.trim(keep: keep, newest: name)
+            report(collected, shelf.path(of: name), by: server.node.id, seconds, notes)
         } catch {
             if stop.havePending { return }
             if isJSON {

@@ -16,6 +16,8 @@ package enum ChannelEvent: Sendable {
     case partMade(SnapshotPart)
     /// It is in its file.
     case partStored(SnapshotID)
+    /// The node dropped it to free disk space.
+    case partDropped(SnapshotID)
     /// This node began the snapshot, and says what it is worth.
     case concluded(SnapshotManifest)
     /// The snapshot is over for this node.

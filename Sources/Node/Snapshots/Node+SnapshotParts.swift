@@ -91,7 +91,8 @@ extension Node {
     func continueParts(slice: Int) {
         // Not while somebody reads.
         if snapshotReads.isEmpty {
-            for name in archive.takeDiscarded() { _ = log.emit(.discard(name: name), into: &effects.disk) }
+            let removals = archive.takeDiscarded().map { log.emit(.discard(name: $0), into: &effects.disk) }
+            if let last = removals.last { archive.space.requestedRemoval(through: last) }
         }
         continueManifests()
         for job in partJobs { if let file = job.readBack { group.readOn(file) } }
@@ -106,7 +107,10 @@ extension Node {
     private func advance(_ job: SnapshotPartJob, _ budget: Int) {
         if let file = job.readBack { return advance(file, of: job, budget) }
         let before = job.step
+        let bytesBefore = job.writer.byteCount
         job.advance(budgetBytes: budget)
+        archive.space.wrote(job.writer.byteCount - bytesBefore)
+        if !keepReserveFromSnapshots() { return partFailed(job, noSpaceForPart) }
         job.underWay += group.emit(job.writer.takeOperations())
         if job.step == .written {
             let number = log.emit(job.writer.publish, into: &effects.disk)
@@ -123,6 +127,7 @@ extension Node {
 
     /// Takes the end of a disk operation; false when it is not one for a snapshot.
     func snapshotStepDone(_ number: UInt64) -> Bool {
+        archive.space.completed(number)
         if let index = manifestsUnderWay.firstIndex(where: { $0.number == number }) {
             manifestsUnderWay[index].isPublished = true
             isTurnWanted = true
@@ -141,6 +146,28 @@ extension Node {
             }
         }
         return true
+    }
+
+    // MARK: disk space
+
+    /// Drops stored parts, oldest first, until the disk has the space that snapshots must leave free. False if that is not enough.
+    @discardableResult func keepReserveFromSnapshots() -> Bool {
+        if room.fileSystem == 0 { return true }
+        // Nodes that share a disk write their parts at the same time.
+        let writers = 1 + peers.count { $0.room.fileSystem == room.fileSystem }
+        while room.free < spaceDeniedToSnapshots + UInt64(archive.space.writtenBytes * writers) {
+            guard let (id, bytes) = archive.dropOldestPart() else { return false }
+            room.free += UInt64(bytes)
+            isTurnWanted = true
+            channelEvents?.append(.partDropped(id))
+            log(.notice, "snapshot \(id): dropped this node's part of \(bytes >> 10) KiB to keep the disk reserve free")
+        }
+        return true
+    }
+
+    private var noSpaceForPart: String {
+        "the part does not fit: snapshots must leave \((spaceDeniedToSnapshots >> 20) + 1) MiB of the disk free, and \(diskUsageInWords). "
+            + "Free disk space or delete data"
     }
 
     // MARK: reading back

@@ -38,6 +38,10 @@ struct SnapshotArchive {
     private(set) var items: [Item] = []
     /// Files that nobody wants any more.
     private(set) var toDiscard: [FileName] = []
+    var space: SnapshotSpace = SnapshotSpace()
+
+    /// Bytes of the stored parts.
+    var partBytes: Int { items.reduce(0) { $0 + ($1.partBytes ?? 0) } }
 
     subscript(id: SnapshotID) -> Item? { items.first { $0.id == id } }
 
@@ -107,6 +111,16 @@ struct SnapshotArchive {
         items.removeAll { $0.id == id }
     }
 
+    /// Drops the oldest part of a finished snapshot to free disk space; nil if there is none. The small manifest stays, so that the other
+    /// nodes' parts can still be fetched.
+    mutating func dropOldestPart() -> (id: SnapshotID, bytes: Int)? {
+        guard let item = items.first(where: { $0.isOver && $0.partBytes != nil }), let bytes = item.partBytes else { return nil }
+        toDiscard.append(SnapshotFile.part(item.id).name)
+        space.dropped(bytes)
+        change(item.id) { $0.partBytes = nil }
+        return (item.id, bytes)
+    }
+
     mutating func takeDiscarded() -> [FileName] {
         if toDiscard.isEmpty { return [] }
         defer { toDiscard.removeAll() }
@@ -115,6 +129,7 @@ struct SnapshotArchive {
 
     private mutating func dropFiles(_ id: SnapshotID) {
         toDiscard += self[id]?.files ?? []
+        space.dropped(self[id]?.partBytes ?? 0)
         change(id) {
             $0.partBytes = nil
             $0.manifestBytes = nil
