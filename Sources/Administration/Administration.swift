@@ -13,7 +13,7 @@
 //
 // Start with `Tool`, which declares all commands, and `Subject`, which says what each works on; each has its file in
 // Commands/ or with its topic. Cluster/ runs processes, Status/ prints tables, Bench/ reports on loads, Snapshot/ works on
-// snapshots, Log/ on logs, Top/ is the live view.
+// snapshots, Log/ on logs, Recovery/ rebuilds a stopped cluster, Top/ is the live view.
 
 import ArgumentParsing
 import Client
@@ -45,7 +45,8 @@ extension Tool.Action {
     /// The others are not stopped by a mistake in the environment's password or TLS files.
     fileprivate var asksServers: Bool {
         switch self {
-        case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot:
+        case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot,
+            .recover:
             false
         default: true
         }

@@ -11,7 +11,7 @@ package enum Tool {
         case transferLeader
         case bench
         case importFile, exportFile
-        case inspectLog
+        case inspectLog, recover
         case takeSnapshot, fetchSnapshot, listSnapshots, showSnapshot, verifySnapshot
         case diffSnapshots, drawSnapshot, scheduleSnapshots, restoreSnapshot
         case stop, top, removeSnapshot
@@ -46,6 +46,7 @@ package enum Tool {
             case .importFile: try ImportCommand.run(TransferRequest(values), skipsUnsupported: values[Tool.skipUnsupported])
             case .exportFile: try ExportCommand.run(TransferRequest(values), version: Tool.version)
             case .inspectLog: try LogCommand.run(values)
+            case .recover: try RecoverCommand.run(values)
             case .takeSnapshot: try SnapshotTake.run(values)
             case .fetchSnapshot: try SnapshotFetch.run(values)
             case .listSnapshots: try SnapshotList.run(values)
@@ -113,6 +114,9 @@ package enum Tool {
     // For logs.
     static let directory = Argument<String>("directory", help: "A node's data directory, as in ./data/node-1.")
     static let brief = Flag("brief", help: "Print only segments and what is not as it should be.")
+    static let commandsOnly = Flag("commands", help: "Print only the commands, one per line, with their entries and times.")
+    static let fromIndex = Option<UInt64>("from-index", placeholder: "index", help: "Leave out the entries before this one.")
+    static let full = Flag("full", help: "Don't shorten long arguments and argument lists.")
 
     // For snapshots.
     static let snapshotDirectory = Argument<String>("directory", help: "Where the snapshot is, or shall be.")
@@ -381,16 +385,17 @@ package enum Tool {
                         declares: [picture, replace, snapshotDirectory],
                         action: .drawSnapshot),
                 ]),
+            RecoverCommand.command,
             ToolCommand(
                 "log", abstract: "Looks at the write-ahead log of a stopped node.",
                 subcommands: [
                     ToolCommand(
-                        "inspect", on: .files, abstract: "Prints every record of a log and checks all checksums.",
+                        "inspect", on: .files, abstract: "Prints the records and commands of a log and checks all checksums.",
                         discussion: """
                             Nothing is changed. The exit code is 0 when a node would start with this log (an unfinished last frame is cut off \
-                            at a start and is no damage), 1 when it would refuse.
+                            at a start and is no damage), 1 when it would refuse. Times are in UTC. Passwords and their hashes are not shown.
                             """,
-                        declares: [directory, brief], action: .inspectLog)
+                        declares: [directory, brief, commandsOnly, fromIndex, full], action: .inspectLog)
                 ]),
         ],
         otherwise: (line, .redisCommand))

@@ -66,7 +66,7 @@ extension Group {
         let node: Node = node
         let (machine, deliveries, nobody) = (machine, machine.execution.deliveries, node.discardingWriter)
         if !machine.isSuspended, let proposed = proposedAt.first, proposed.index == entry.index { noteContact(proposed.instant) }
-        let isApplied = machine.apply(entry, goingOn: goOn) {
+        let isApplied = machine.apply(entry, marker: applyMarker, goingOn: goOn) {
             node.statistics.commandsApplied += 1
             let item = machine.current
             if item.owner == node.id && (item.incarnation == node.incarnation || isPlanted("answerEarlierRun")) {

@@ -79,6 +79,7 @@ final class Group {
     /// Committed entries, to be applied at the beginning of the next turn's end, which follows without waiting. The first may have begun, and wait
     /// for a script.
     var committed: [Entry] = []
+    var applyMarker: ApplyMarker?
     /// What this node has to do when the suspended script is over (`Group+Scripts`).
     var suspendedCommand: SuspendedCommand?
     var suspendedRead: SuspendedRead?

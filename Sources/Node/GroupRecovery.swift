@@ -8,6 +8,7 @@ import Storage
 /// once, the rest waits for a leader to say. Memory is bounded by the log cache and by what was never known to be committed.
 struct GroupRecovery: RecoveryVisitor {
     let machine: StateMachine
+    var applyMarker: ApplyMarker?
     private(set) var incarnation = Incarnation(0)
     private var state = RecoveredState()
     /// The last entry in the state file, and its term; zero without one.
@@ -79,7 +80,7 @@ struct GroupRecovery: RecoveryVisitor {
             let next = state.appliedIndex.next
             check(next >= first.index, "what is applied next is in memory")
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
-            while !machine.apply(entry, replies: nobody) {
+            while !machine.apply(entry, replies: nobody, marker: applyMarker) {
                 let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
                 // The rest of what the log says of the script comes later, or from the leader: the node goes on with it then.
                 if !machine.hearOrders(among: (0...known).map { tail[$0] }) { return }

@@ -196,7 +196,7 @@ package final class Node {
     ///   or cluster, or can't be read.
     package init(
         options: NodeOptions, identity: NodeIdentity, recovering source: any RecoverySource, now: Now, entropy: UInt64,
-        into effects: inout NodeEffects, progress: @escaping (Int, Int) -> Void = { _, _ in }
+        into effects: inout NodeEffects, applyMarker: ApplyMarker? = nil, progress: @escaping (Int, Int) -> Void = { _, _ in }
     ) throws(StorageError) {
         check(identity.nodeID == options.id && identity.clusterID == options.clusterID, "a node recovers its own files")
         check(options.members.contains { $0.id == options.id }, "a node is a member of its cluster")
@@ -210,6 +210,7 @@ package final class Node {
             machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
             scriptStretch: options.scriptStretch,
             cacheBytesMax: options.raft.cacheBytesMax, progress: progress)
+        recovery.applyMarker = applyMarker
         let recovered = try WriteAheadLog.recover(
             from: source, identity: identity, options: options.log, visitor: &recovery)
         try states.requireReach(base: recovered.log.base(of: .first).index)
@@ -246,6 +247,7 @@ package final class Node {
         self.random = random
         startedAt = now.instant
         group.node = self
+        group.applyMarker = applyMarker
         self.configuration.start(clientsMax: options.limits.clientsMax)
         log.append(incarnation: incarnation)
         peers = group.raft.peerIDs.map { newPeer($0) }

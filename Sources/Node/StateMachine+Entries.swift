@@ -33,8 +33,8 @@ extension StateMachine {
     ///
     /// - Parameter nobody: a writer that discards.
     /// - Returns: false where a script is suspended: the same entry is to be given again.
-    @discardableResult func apply(_ entry: Entry, replies nobody: ReplyWriter) -> Bool {
-        apply(entry, goingOn: { goOn(payload: $0) }) {
+    @discardableResult func apply(_ entry: Entry, replies nobody: ReplyWriter, marker: ApplyMarker? = nil) -> Bool {
+        apply(entry, marker: marker, goingOn: { goOn(payload: $0) }) {
             execute(reply: nobody)
             return true
         }
@@ -43,22 +43,29 @@ extension StateMachine {
     /// The one loop that applies an entry, or goes on with it behind a suspended script.
     ///
     /// - Parameters:
+    ///   - marker: notes the entry, in case the process dies in it.
     ///   - goingOn: lets the suspended item go on, with the entry's payload.
     ///   - carryOut: executes the current item; false to stop for good.
     /// - Returns: whether the entry is applied.
     @inline(__always)
-    func apply(_ entry: Entry, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
+    func apply(_ entry: Entry, marker: ApplyMarker?, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
         guard entry.kind == .command else {
             applyEmpty(index: entry.index, term: entry.term)
             return true
         }
+        // The same marker, if a process has died in this entry before.
+        let suspect = marker?.enter(entry.index) == true ? marker : nil
+        defer { marker?.leave() }
         return entry.payload.withView { payload in
             if isSuspended { goingOn(payload) } else { begin(payload: payload, index: entry.index, term: entry.term) }
             while !isSuspended && nextItem() {
+                suspect?.noteCommand(of: self)
                 if !carryOut() { return false }
             }
             if isSuspended { return false }
+            suspect?.clearCommand()
             end()
+            suspect?.clearSuspect()
             return true
         }
     }

@@ -7,6 +7,8 @@ import Storage
 package final class DirectoryReader: RecoverySource {
     /// Stands in every data directory, for whoever has it; recovery does not see it.
     package static let lockName = "lock"
+    /// Notes the entry that the node is applying; recovery does not see it either.
+    static let applyMarkerName: String = "applying"
     /// How far ahead of the reads the kernel is asked to read, in bytes.
     private static let readAheadBytes = 8 << 20
 
@@ -32,9 +34,10 @@ package final class DirectoryReader: RecoverySource {
         file = nil
     }
 
-    /// Names of the regular files, without the lock.
+    /// Names of the regular files, without the lock and the apply marker.
     func names() throws(DiskFailure) -> [FileName] {
-        try Directories.entries(of: directory, path: path).filter { $0.isFile && $0.name != DirectoryReader.lockName }
+        try Directories.entries(of: directory, path: path)
+            .filter { $0.isFile && $0.name != DirectoryReader.lockName && $0.name != DirectoryReader.applyMarkerName }
             .map { FileName($0.name) }
     }
 

@@ -46,6 +46,8 @@ package struct InspectedRecord: Equatable, Sendable {
     /// What else there is to say ("vote 2", "3 records").
     package var detail: String
     package var verdict: Verdict
+    /// The payload of an entry that carries commands.
+    package var payload: [UInt8]?
 
     init(
         file: FileName, offset: Int, sequence: UInt64 = 0, kind: Kind, byteCount: Int, detail: String = "", verdict: Verdict
@@ -205,6 +207,7 @@ package struct LogInspector {
         case .entry:
             let kind = Entry.Kind(rawValue: header.kind)
             record.detail = "\(kind.map { "\($0)" } ?? "unknown kind \(header.kind)"), \(header.payloadBytes) bytes"
+            if kind == .command { record.payload = payload.array }
             if kind == nil { record.verdict = .bad("its kind is unknown") }
         case .hardState:
             record.kind = .hardState

@@ -10,6 +10,7 @@ struct Startup {
     var options: Options
     let logger: Logger
     private var socketCeiling: Int32 = .max
+    private var applyMarker: ApplyMarker?
 
     /// Exit code when the node could not start.
     static let failed: Int32 = 1
@@ -51,6 +52,7 @@ struct Startup {
         let probe = try DiskProbe.run(directory, wantsDirect: options.usesDirectIO)
         describe(clients[0])
 
+        applyMarker = openApplyMarker(in: directory)
         var effects = NodeEffects()
         let node = try recoverOrRepair(identity, from: directory, into: &effects)
         directory.endRecovery()
@@ -175,7 +177,7 @@ struct Startup {
         let progress = RecoveryProgress("read", logger: logger, start: SystemClock.instant())
         return try Node(
             options: options.node, identity: identity, recovering: directory, now: SystemClock.now(),
-            entropy: SystemClock.entropy(), into: &effects,
+            entropy: SystemClock.entropy(), into: &effects, applyMarker: applyMarker,
             progress: { done, total in progress.tell(done: done, total: total, now: SystemClock.instant()) })
     }
 

@@ -52,6 +52,7 @@ import Administration
         "cluster stop": Command("cluster stop 2", server: false, json: false),
         "snapshot remove": Command("snapshot remove 7", server: true, json: true),
         "top": Command("top --count 1", server: true, json: true),
+        "recover": Command("recover DIR", server: false, json: true),
         "log inspect": Command("log inspect DIR", server: false, json: true),
     ]
 

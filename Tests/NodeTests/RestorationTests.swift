@@ -62,7 +62,7 @@ import Testing
     /// The files of one node, as a driver writes them.
     private func files(_ restoration: Restoration, node: UInt32, of count: Int, budget: Int = 1 << 20) -> [FileName: [UInt8]] {
         let identity = NodeIdentity(clusterID: newID, nodeID: NodeID(node), salt: 7)
-        var directory = RestoredDirectory(restoration, identity: identity, nodeCount: count, fileID: UInt64(node) * 31)
+        var directory = RestoredDirectory(restoration.machine, identity: identity, nodeCount: count, fileID: UInt64(node) * 31)
         var files: [FileName: [UInt8]] = [NodeIdentity.fileName: identity.encode()]
         while true {
             let actions = directory.next(budgetBytes: budget)

@@ -12,7 +12,7 @@ extension Beginning {
         files = []
         for index in 0..<nodes {
             let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(index + 1)), salt: random.next())
-            var directory = RestoredDirectory(restoration, identity: identity, nodeCount: nodes, fileID: random.next())
+            var directory = RestoredDirectory(restoration.machine, identity: identity, nodeCount: nodes, fileID: random.next())
             let made = MemoryDirectory()
             made.install(NodeIdentity.fileName, identity.encode())
             while true {

@@ -3,7 +3,7 @@ import Base
 import Client
 import Storage
 
-/// `kvctl log inspect DIR`: every record of a stopped node's log, and whether a start would accept it.
+/// `kvctl log inspect DIR`: the records and commands of a stopped node's log, and whether a start would accept it.
 enum LogCommand {
     /// What was counted on the way.
     private struct Counts {
@@ -17,20 +17,21 @@ enum LogCommand {
 
     /// Prints the log; fails when recovery would refuse it.
     static func run(_ values: Values) throws(Failure) -> Int32 {
+        if values[Tool.brief] && values[Tool.commandsOnly] { throw .usage("give either --brief or --commands, not both") }
         let directory = try LogDirectory(values[Tool.directory])
         let isJSON = values[Tool.json]
-        let isBrief = values[Tool.brief]
+        let isTable = !isJSON && !values[Tool.commandsOnly]
+        var listing = LogListing(values)
         var counts = Counts()
         // Lines are gathered: a log has millions.
-        var pending = isJSON ? "" : Colour.faint.paint(LogText.heading)
+        var pending = isTable ? Colour.faint.paint(LogText.heading) : ""
         let refusal: StorageError?
         do {
             let identity = try directory.identity()
-            if !isJSON { Console.output("node \(identity.nodeID) of cluster \(identity.clusterID), in '\(directory.path)'\n") }
+            if isTable { Console.output("node \(identity.nodeID) of cluster \(identity.clusterID), in '\(directory.path)'\n") }
             refusal = try LogInspector.inspect(directory.files, identity: identity) { record in
                 count(record, &counts)
-                if isBrief && record.kind != .segment && record.verdict == .good { return }
-                pending += isJSON ? LogText.json(record) : LogText.line(record)
+                pending += listing.lines(for: record)
                 if pending.utf8.count > 64 << 10 {
                     Console.output(pending)
                     pending = ""
@@ -40,7 +41,7 @@ enum LogCommand {
             throw Failure("can't read the log in '\(directory.path)': \(error)")
         }
         Console.output(pending)
-        if !isJSON { Console.output(summary(counts)) }
+        if isTable { Console.output(summary(counts)) }
         if let refusal { throw Failure("a node would not start with this log: \(refusal)") }
         return 0
     }

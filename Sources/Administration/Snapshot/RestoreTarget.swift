@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Glibc
 import Node
 import Storage
@@ -53,11 +54,33 @@ final class RestoreTarget {
         close(descriptor)
     }
 
+    /// Writes the directories of all nodes of a cluster that begins with the state of `machine`.
+    ///
+    /// - Parameter stateBytes: the estimated size of one state file, for the progress bar.
+    /// - Returns: the bytes of all state files.
+    func write(
+        _ machine: StateMachine, as cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
+    ) throws(Failure) -> Int {
+        var bar = ProgressBar("writing", isWanted: !isQuiet)
+        defer { bar.clear() }
+        var written = 0
+        let estimate = stateBytes * cluster.nodes.count
+        for node in cluster.nodes {
+            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.drawNumber())
+            let directory = RestoredDirectory(
+                machine, identity: identity, nodeCount: cluster.nodes.count, fileID: try ClusterUp.drawNumber())
+            written += try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
+        }
+        try finish(cluster)
+        return written
+    }
+
     /// Writes a node's state.
     ///
     /// - Parameter progress: gets the bytes that are written of it.
     /// - Returns: the bytes of the file.
-    func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int {
+    private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int
+    {
         let place = ClusterDirectory(path).directory(of: node)
         if mkdir(place, 0o755) != 0 { throw .system("can't make the directory '\(place)'") }
         directories.append(place)
@@ -85,7 +108,7 @@ final class RestoreTarget {
     }
 
     /// Makes it a cluster.
-    func finish(_ cluster: ClusterFile) throws(Failure) {
+    private func finish(_ cluster: ClusterFile) throws(Failure) {
         let members = MemberList(identities.map(\.identity.nodeID))
         for (node, identity) in identities {
             // The identity last: it makes the directory a node's.

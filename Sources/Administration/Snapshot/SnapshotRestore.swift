@@ -20,19 +20,9 @@ enum SnapshotRestore {
                 nodes: values[ifGiven: Tool.nodes] ?? members, clientPort: values[ifGiven: Tool.clientPort],
                 peerPort: values[ifGiven: Tool.peerPort]), clusterID: clusterID)
         let restoration = try restore(snapshot, values)
-        var bar = ProgressBar("writing", isWanted: !isQuiet)
-        defer { bar.clear() }
-        var written = 0
-        let estimate = Int(clamping: stateBytes(snapshot, restoration)) * cluster.nodes.count
-        for node in cluster.nodes {
-            let identity = NodeIdentity(
-                clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.drawNumber())
-            let directory = RestoredDirectory(
-                restoration, identity: identity, nodeCount: cluster.nodes.count, fileID: try ClusterUp.drawNumber())
-            written += try target.write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
-        }
-        try target.finish(cluster)
-        bar.clear()
+        let written = try target.write(
+            restoration.machine, as: cluster, clusterID: clusterID, stateBytes: Int(clamping: stateBytes(snapshot, restoration)),
+            isQuiet: isQuiet)
         let report = Report(snapshot, restoration, cluster, values[Tool.data], bytes: written)
         Console.output(isQuiet ? report.json : report.text)
         return 0

@@ -41,19 +41,20 @@ package enum LogText {
     }
 
     /// The same as an object of JSON in one line.
-    package static func json(_ record: InspectedRecord) -> String {
+    package static func json(_ record: InspectedRecord, adding more: [(String, String)] = []) -> String {
         let verdict: (String, String?) =
             switch record.verdict {
             case .good: ("good", nil)
             case .bad(let reason): ("bad", reason)
             case .unused(let reason): ("unused", reason)
             }
-        return JSON.object([
+        let fields: [(String, String)] = [
             ("file", JSON.string(record.file)), ("offset", "\(record.offset)"), ("frame", "\(record.sequence)"),
             ("kind", JSON.string(record.kind.rawValue)), ("group", record.group.map { "\($0)" } ?? "null"),
             ("index", record.index.map { "\($0)" } ?? "null"), ("term", record.term.map { "\($0)" } ?? "null"),
             ("bytes", "\(record.byteCount)"), ("detail", JSON.string(record.detail)), ("verdict", JSON.string(verdict.0)),
             ("reason", verdict.1.map { JSON.string($0) } ?? "null"),
-        ]) + "\n"
+        ]
+        return JSON.object(fields + more) + "\n"
     }
 }

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Storage
 
 /// The files of one node of a cluster that begins with a restored state: an identity, and a state file that the node finds at its first
@@ -21,22 +22,22 @@ package struct RestoredDirectory {
     ///   - identity: the new cluster's id, the node's in it, and a salt of its own.
     ///   - nodeCount: of the new cluster, whose nodes are numbered from 1.
     ///   - fileID: drawn at random.
-    package init(_ restoration: Restoration, identity: NodeIdentity, nodeCount: Int, fileID: UInt64) {
+    package init(_ machine: StateMachine, identity: NodeIdentity, nodeCount: Int, fileID: UInt64) {
         check(nodeCount > 0 && nodeCount <= Configuration.membersMax, "a cluster has 1 to \(Configuration.membersMax) nodes")
         check(identity.nodeID.rawValue > 0 && Int(identity.nodeID.rawValue) <= nodeCount, "a node is one of its cluster")
         self.identity = identity
-        guard restoration.index > .zero else {
+        guard machine.appliedIndex > .zero else {
             stateFile = nil
             return
         }
-        let name = StateFileFormat.fileName(group: .first, index: restoration.index)
+        let name = StateFileFormat.fileName(group: .first, index: machine.appliedIndex)
         let voters = (1...nodeCount).map { NodeID(UInt32($0)) }
         let header = StateFileHeader(
             clusterID: identity.clusterID, nodeID: identity.nodeID, group: .first, fileID: max(1, fileID),
-            index: restoration.index, term: restoration.term, time: restoration.time,
+            index: machine.appliedIndex, term: machine.appliedTerm, time: machine.time,
             configuration: Configuration(voters: voters))
         stateFile = name
-        stream = StateFileStream(restoration.machine, name: name, header: header)
+        stream = StateFileStream(machine, name: name, header: header)
         check(stream != nil, "a restored state is recorded by a few directories at once")
     }
 

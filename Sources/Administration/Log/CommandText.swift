@@ -1,0 +1,23 @@
+import Base
+import Client
+import Database
+
+/// Prints the commands of log entries.
+enum CommandText {
+    /// One line, which names the entry and its time, so that it can be found with grep.
+    static func line(_ command: LoggedCommand, index: LogIndex, time: WallTime) -> String {
+        let notes = (command.kind == .command ? "" : "[\(command.kind.rawValue)] ") + (command.isRepeat ? "[repeat] " : "")
+        return "entry \(index)  \(text(time))  node \(command.node)  db \(command.database)  \(notes)\(command.text)\n"
+    }
+
+    static func json(_ command: LoggedCommand, index: LogIndex, time: WallTime) -> String {
+        JSON.object([
+            ("index", "\(index)"), ("time", "\(time.milliseconds)"), ("node", "\(command.node)"),
+            ("connection", "\(command.connection)"), ("database", "\(command.database)"),
+            ("kind", JSON.string(command.kind.rawValue)), ("arguments", JSON.list(command.arguments.map { JSON.string($0) })),
+            ("truncated", "\(command.isTruncated)"), ("repeat", "\(command.isRepeat)"),
+        ])
+    }
+
+    static func text(_ time: WallTime) -> String { Timestamp(milliseconds: time.milliseconds).argumentText }
+}

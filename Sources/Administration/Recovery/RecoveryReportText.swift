@@ -1,0 +1,60 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+import Node
+
+/// What `kvctl recover` prints when it is done: the state that it built, and what it left out.
+struct RecoveryReportText {
+    let recovery: PointInTimeRecovery
+    let oldCluster: ClusterID
+    let cluster: ClusterFile
+    let path: String
+    let bytes: Int
+    /// The directory with the most up-to-date log.
+    let logPath: String
+
+    private var index: LogIndex { recovery.machine.appliedIndex }
+    private var keys: Int { (0..<Execution.databases).reduce(0) { $0 + recovery.machine.keyCount($1) } }
+    private var entriesLeftOut: Int { Int(max(recovery.leftOut.lastIndex, index).rawValue - index.rawValue) }
+
+    var text: String {
+        var text = "recovered cluster \(oldCluster) through entry \(index) (\(CommandText.text(recovery.machine.time))) "
+        text += "from the files of node \(recovery.source): \(counted(keys, "key"))\n" + leftOutText
+        if !recovery.hasQuorum {
+            text += "The directories are no quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
+        }
+        text +=
+            "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
+        return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
+    }
+
+    private var leftOutText: String {
+        let leftOut = recovery.leftOut
+        if entriesLeftOut == 0 { return "left out: nothing, the log ends there\n" }
+        var text =
+            "left out: entries \(index.next) to \(leftOut.lastIndex), with \(counted(leftOut.commandCount, "client command"))"
+        text += (leftOut.lastTime.map { ", the last at \(CommandText.text($0))" } ?? "") + "\n"
+        for (index, time, command) in leftOut.commands { text += "  " + CommandText.line(command, index: index, time: time) }
+        if leftOut.unlistedEntries > 0 {
+            text += "  not counted: the commands of \(counted(leftOut.unlistedEntries, "entry", "entries")) that the log of node "
+            text += "\(recovery.mostUpToDate) has compacted or that can't be decoded\n"
+        }
+        return text + "list them:  kvctl log inspect --commands --full --from-index \(index.next) \(shellWord(logPath))\n"
+    }
+
+    var json: String {
+        let leftOut = recovery.leftOut
+        let commands = leftOut.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
+        let leftOutFields: [(String, String)] = [
+            ("entries", "\(entriesLeftOut)"), ("lastIndex", "\(leftOut.lastIndex)"), ("commands", "\(leftOut.commandCount)"),
+            ("unlistedEntries", "\(leftOut.unlistedEntries)"), ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
+        ]
+        return JSON.object([
+            ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
+            ("oldCluster", JSON.string("\(oldCluster)")), ("source", "\(recovery.source)"), ("index", "\(index)"),
+            ("time", "\(recovery.machine.time.milliseconds)"), ("keys", "\(keys)"), ("quorum", "\(recovery.hasQuorum)"),
+            ("bytes", "\(bytes)"), ("leftOut", JSON.object(leftOutFields)),
+        ]) + "\n"
+    }
+}

@@ -1,0 +1,78 @@
+import Base
+import RESP
+
+/// Lists the commands of log entries without executing them. It gets the entries in order, so that it can reassemble large commands and
+/// recognise repeated ones.
+package struct CommandLister {
+    /// The latest consecutive item numbers seen of a node.
+    private struct Seen {
+        var incarnation: Incarnation
+        var numbers: ClosedRange<UInt64>
+    }
+
+    private let shortens: Bool
+    private let words: Arguments = Arguments()
+    private var seen: [NodeID: Seen] = [:]
+    private var pieces: PieceTable = PieceTable()
+
+    /// - Parameter shortens: whether long arguments and long argument lists are cut.
+    package init(shortens: Bool) { self.shortens = shortens }
+
+    /// Lists the entries after the last one that `machine` applied. Takes the machine's unfinished large commands, so the machine must not
+    /// apply more entries.
+    package init(after machine: StateMachine) {
+        shortens = true
+        swap(&pieces, &machine.pieces)
+        for session in machine.sessions.sessions {
+            seen[session.node] = Seen(incarnation: session.incarnation, numbers: 0...session.lastApplied)
+        }
+    }
+
+    /// The time and the commands of an entry; nil if the payload is malformed or of a newer format.
+    package mutating func list(_ payload: ByteView) -> (time: WallTime, commands: [LoggedCommand])? {
+        guard let header = CommandBatch.header(payload) else { return nil }
+        var commands: [LoggedCommand] = []
+        var reader = ByteReader(payload)
+        reader.offset = CommandBatch.payloadHeaderBytes
+        while reader.remaining > 0 {
+            guard let batch = CommandBatch.batchHeader(&reader) else { return nil }
+            let end = reader.offset + batch.byteCount
+            for number in batch.first..<batch.first + UInt64(batch.count) {
+                words.removeAll(over: payload)
+                guard let item = CommandBatch.item(&reader, end: end, arguments: words) else { return nil }
+                let isRepeat = note(number, of: batch)
+                for var command in describe(item, of: batch.owner, isRepeat: isRepeat) {
+                    command.isRepeat = isRepeat
+                    commands.append(command)
+                }
+            }
+            if reader.offset != end { return nil }
+        }
+        return (header.time, commands)
+    }
+
+    /// Notes an item's number; returns whether it was seen before.
+    private mutating func note(_ number: UInt64, of batch: CommandBatch.BatchHeader) -> Bool {
+        var first = number
+        if let last = seen[batch.owner], last.incarnation == batch.incarnation {
+            if last.numbers.contains(number) { return true }
+            if number - 1 == last.numbers.upperBound { first = last.numbers.lowerBound }
+        }
+        seen[batch.owner] = Seen(incarnation: batch.incarnation, numbers: first...number)
+        return false
+    }
+
+    private mutating func describe(_ item: CommandBatch.Item, of node: NodeID, isRepeat: Bool) -> [LoggedCommand] {
+        if item.kind.isWhole { return LoggedCommand.commands(of: item, node: node, words, shortens: shortens) }
+        let byteCount = words[words.count - 1].count
+        defer { pieces.executed() }
+        if !isRepeat, let whole = pieces.take(item.kind, of: node, words) {
+            return LoggedCommand.commands(of: whole, node: node, words, shortens: shortens)
+        }
+        return [
+            LoggedCommand(
+                node: node, connection: item.connection, database: item.database, kind: .fragment,
+                arguments: ["\(byteCount)", "bytes"])
+        ]
+    }
+}

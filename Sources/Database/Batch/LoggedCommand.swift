@@ -1,0 +1,126 @@
+import Base
+import RESP
+
+/// A command of a log entry, prepared for an operator: escaped, shortened, and without passwords or their hashes.
+package struct LoggedCommand: Equatable, Sendable {
+    package enum Kind: String, Sendable {
+        /// A client's command.
+        case command
+        /// One of the commands of a transaction.
+        case transaction
+        /// A command that a node proposed by itself (`Notice`).
+        case `internal`
+        /// A fragment of a large command. The command is listed at its last fragment, where it executes.
+        case fragment
+    }
+
+    /// The node whose client sent it, and that node's number of the connection.
+    package var node: NodeID
+    package var connection: UInt64
+    package var database: Int
+    package var kind: Kind
+    /// The name and the arguments, in printable ASCII with the escapes of redis-cli. A shortened one ends with `...`.
+    package var arguments: [String] = []
+    /// Whether arguments are shortened or left out.
+    package var isTruncated: Bool = false
+    /// The log has it already: its node proposed it again after a leader change. It executes once.
+    package var isRepeat: Bool = false
+
+    private static let argumentsMax: Int = 16
+    private static let argumentBytesMax: Int = 64
+    private static let redacted: String = "(redacted)"
+
+    /// The command as one line. An argument is quoted where redis-cli would need that.
+    package var text: String {
+        arguments.map { argument in
+            let isPlain = !argument.isEmpty && !argument.utf8.contains { $0 == 0x20 || $0 == 0x27 || $0 == 0x5C }
+            return isPlain ? argument : "\"\(argument)\""
+        }.joined(separator: " ")
+    }
+
+    /// The commands of a whole item: one, or those of a transaction.
+    static func commands(of item: CommandBatch.Item, node: NodeID, _ words: Arguments, shortens: Bool) -> [LoggedCommand] {
+        var command = LoggedCommand(node: node, connection: item.connection, database: item.database, kind: .command)
+        if item.kind == .notice {
+            command.kind = .internal
+            command.appendNotice(words, shortens: shortens)
+            return [command]
+        }
+        guard item.kind == .transaction else {
+            command.appendCommand(words, 0..<words.count, shortens: shortens)
+            return [command]
+        }
+        command.kind = .transaction
+        guard var reader = TransactionItem.Reader(words) else { return [] }
+        var first = 0
+        return (0..<reader.commands).map { _ in
+            var inner = command
+            let count = reader.next()
+            inner.appendCommand(words, first..<first + count, shortens: shortens)
+            first += count
+            return inner
+        }
+    }
+
+    private mutating func appendCommand(_ words: Arguments, _ range: Range<Int>, shortens: Bool) {
+        let firstSecret = LoggedCommand.firstSecret(words, range)
+        append(words, range.lowerBound..<firstSecret, shortens: shortens)
+        if firstSecret < range.upperBound { arguments.append(LoggedCommand.redacted) }
+    }
+
+    /// The first argument that may be a password or a password's hash; the end of `range` if there is none. This goes by names, not by the
+    /// command table, so that it also covers malformed commands and those of other releases.
+    private static func firstSecret(_ words: Arguments, _ range: Range<Int>) -> Int {
+        var name = range.lowerBound
+        while name + 2 < range.upperBound, words[name].equalsIgnoringCase("kv.once") { name += 2 }
+        func matches(_ index: Int, _ names: [StaticString]) -> Bool { names.contains { words[index].equalsIgnoringCase($0) } }
+        if matches(name, ["auth", "hello", "migrate"]) { return name + 1 }
+        if matches(name, ["acl"]) { return min(name + 2, range.upperBound) }
+        guard matches(name, ["config", "kv.set-parameter"]) else { return range.upperBound }
+        let secrets: [StaticString] = ["requirepass", AccessParameters.passwordHash, "masterauth", "masteruser"]
+        return (name..<range.upperBound).first { matches($0, secrets) }.map { $0 + 1 } ?? range.upperBound
+    }
+
+    private mutating func appendNotice(_ words: Arguments, shortens: Bool) {
+        let rest = 1..<words.count
+        guard words[0].count == 1, let notice = Notice(rawValue: words[0][0]) else {
+            // Its arguments may be secrets.
+            arguments = ["unknown-\(words[0].isEmpty ? 0 : words[0][0])"]
+            isTruncated = !rest.isEmpty
+            return
+        }
+        arguments = ["\(notice)"]
+        if notice == .firstUsers || notice == .usersLoaded {
+            arguments.append(LoggedCommand.redacted)
+        } else if rest.count < LoggedCommand.argumentsMax, rest.allSatisfy({ words[$0].count == 8 }), notice != .listenerNamed {
+            arguments += rest.map { "\(words[$0].integer(at: 0, as: UInt64.self))" }
+        } else {
+            append(words, rest, shortens: shortens)
+        }
+    }
+
+    private mutating func append(_ words: Arguments, _ range: Range<Int>, shortens: Bool) {
+        let shown = shortens ? range.prefix(LoggedCommand.argumentsMax) : range
+        let quoted = ByteBuffer(capacity: 256)
+        for index in shown {
+            let word = words[index]
+            let count = shortens ? min(word.count, LoggedCommand.argumentBytesMax) : word.count
+            quoted.truncate(to: 0)
+            quoted.append(quoted: word.slice(0, count))
+            arguments.append(quoted.view.slice(1, quoted.count - 2).text + (count < word.count ? "..." : ""))
+            if count < word.count { isTruncated = true }
+        }
+        if shown.count == range.count { return }
+        arguments.append("...")
+        isTruncated = true
+    }
+}
+
+extension StateMachine {
+    /// The commands of the item that `nextItem` found.
+    package var currentCommands: [LoggedCommand] {
+        let item = CommandBatch.Item(
+            kind: current.kind, database: current.database, connection: current.connection, version: current.version)
+        return LoggedCommand.commands(of: item, node: current.owner, arguments, shortens: true)
+    }
+}

@@ -1,0 +1,216 @@
+import Base
+import Consensus
+import Database
+import RESP
+import Storage
+
+/// The state of a stopped cluster after a chosen log entry, rebuilt from its nodes' directories (docs/guides/recovery.md).
+///
+/// The history is the most up-to-date log among the nodes. If they are a quorum, it holds every committed entry (Leader Completeness; paper,
+/// section 5.4.3). Entries after the chosen one are never executed, so one that crashes the state machine does no harm.
+package struct PointInTimeRecovery {
+    package enum Target: Equatable, Sendable {
+        case endOfLog
+        /// This entry is the last one applied.
+        case index(LogIndex)
+        /// No entry later than this is applied.
+        case time(WallTime)
+    }
+
+    /// What the log holds after the recovered state.
+    package struct LeftOut {
+        /// The last entry of the log.
+        package let lastIndex: LogIndex
+        /// Entries whose commands are not counted below, because they are compacted or can't be decoded.
+        package var unlistedEntries: Int = 0
+        /// Clients' commands, without repeats.
+        package var commandCount: Int = 0
+        /// The first of those.
+        package var commands: [(index: LogIndex, time: WallTime, command: LoggedCommand)] = []
+        /// The time of the last of those.
+        package var lastTime: WallTime?
+
+        static let commandsMax: Int = 10
+    }
+
+    /// The state, without the old cluster's clients.
+    package let machine: StateMachine
+    /// The node whose files the state was rebuilt from.
+    package let source: NodeID
+    /// The node with the most up-to-date log.
+    package let mostUpToDate: NodeID
+    /// The voters of the old cluster.
+    package let voters: [NodeID]
+    /// Whether the nodes are a quorum. Otherwise the missing nodes may have acknowledged writes that no given log has.
+    package let hasQuorum: Bool
+    package let leftOut: LeftOut
+
+    /// - Parameters:
+    ///   - nodes: at least one.
+    ///   - allowsMinority: without a quorum, also go beyond what the nodes know to be committed.
+    package init(
+        _ nodes: [StoppedNode], to target: Target, allowsMinority: Bool, commands: CommandTable,
+        scriptStretch: Int = NodeOptions.usualScriptStretch
+    ) throws(PointInTimeRecoveryError) {
+        try Self.requireOneCluster(nodes)
+        let nodes = nodes.ordered {
+            ($0.lastTerm, $0.lastIndex, $1.identity.nodeID) > ($1.lastTerm, $1.lastIndex, $0.identity.nodeID)
+        }
+        let best = nodes[0]
+        let counted = nodes.filter { !$0.isResyncing }.map(\.identity.nodeID)
+        mostUpToDate = best.identity.nodeID
+        voters = best.configuration?.voters ?? nodes.map(\.identity.nodeID).ordered()
+        hasQuorum = best.configuration?.isQuorum { counted.contains($0) } ?? false
+
+        let index = try Self.index(of: target, in: nodes)
+        let committed = nodes.reduce(LogIndex.zero) { max($0, $1.commitIndex) }
+        if !hasQuorum && !allowsMinority && (target == .endOfLog || index > committed) {
+            throw .noQuorum(counted: counted.ordered(), voters: voters, committed: committed)
+        }
+        (machine, source) = try Self.rebuild(through: index, from: nodes, commands: commands, scriptStretch: scriptStretch)
+        do throws(StorageError) { leftOut = try Self.list(after: machine, in: best) } catch {
+            throw .unreadable(best.identity.nodeID, error)
+        }
+        machine.forgetRuns()
+    }
+
+    private static func requireOneCluster(_ nodes: [StoppedNode]) throws(PointInTimeRecoveryError) {
+        check(!nodes.isEmpty, "a recovery has a directory to read")
+        for (position, node) in nodes.enumerated() {
+            if node.identity.clusterID != nodes[0].identity.clusterID {
+                throw .differentClusters(nodes[0].identity.clusterID, node.identity.clusterID)
+            }
+            if nodes[..<position].contains(where: { $0.identity.nodeID == node.identity.nodeID }) {
+                throw .duplicateNode(node.identity.nodeID)
+            }
+        }
+    }
+
+    /// Whether the log of `node` equals the most up-to-date one through `index`.
+    private static func agrees(_ node: StoppedNode, with best: StoppedNode, through index: LogIndex) -> Bool {
+        index <= node.commitIndex || node.term(at: index).map { $0 == best.term(at: index) } ?? false
+    }
+
+    private static func index(of target: Target, in nodes: [StoppedNode]) throws(PointInTimeRecoveryError) -> LogIndex {
+        let best = nodes[0]
+        switch target {
+        case .endOfLog: return best.lastIndex
+        case .index(let index):
+            if index > best.lastIndex { throw .beyondLog(index, last: best.lastIndex) }
+            return index
+        case .time(let time):
+            for (position, node) in nodes.enumerated() {
+                let found: LogIndex?
+                do throws(StorageError) { found = try node.lastIndex(atOrBefore: time) } catch {
+                    throw .unreadable(node.identity.nodeID, error)
+                }
+                // A lagging log may simply end before that time: it counts only if it also has the next entry.
+                if let found, position == 0 || agrees(node, with: best, through: found.next) { return found }
+            }
+            throw compacted(nodes)
+        }
+    }
+
+    private static func compacted(_ nodes: [StoppedNode]) -> PointInTimeRecoveryError {
+        let states = nodes.filter { $0.lastIndex >= nodes[0].baseIndex }.compactMap(\.earliestState)
+        let earliest = states.ordered { $0.index < $1.index }.first
+        return .compacted(earliest: earliest?.index, time: earliest?.time)
+    }
+
+    /// Nodes compact their logs at different times, so another node may reach further back than the most up-to-date one.
+    private static func rebuild(
+        through index: LogIndex, from nodes: [StoppedNode], commands: CommandTable, scriptStretch: Int
+    ) throws(PointInTimeRecoveryError) -> (StateMachine, NodeID) {
+        var failure: PointInTimeRecoveryError?
+        for node in nodes where agrees(node, with: nodes[0], through: index) {
+            let replay: Replay
+            do throws(StorageError) {
+                guard let machine = try node.loadState(atOrBefore: index, commands: commands) else { continue }
+                machine.awaitOrders(afterEach: scriptStretch)
+                replay = Replay(machine, through: index)
+                try node.forEachEntry(after: machine.appliedIndex) { replay.take($0) }
+            } catch {
+                failure = failure ?? .unreadable(node.identity.nodeID, error)
+                continue
+            }
+            return (try replay.finish(), node.identity.nodeID)
+        }
+        throw failure ?? compacted(nodes)
+    }
+
+    private static func list(after machine: StateMachine, in node: StoppedNode) throws(StorageError) -> LeftOut {
+        var leftOut = LeftOut(lastIndex: node.lastIndex)
+        if node.lastIndex <= machine.appliedIndex { return leftOut }
+        leftOut.unlistedEntries = Int(max(node.baseIndex, machine.appliedIndex).rawValue - machine.appliedIndex.rawValue)
+        var lister = CommandLister(after: machine)
+        try node.forEachEntry(after: machine.appliedIndex) { entry in
+            guard entry.kind == .command else { return }
+            guard let (time, commands) = entry.payload.withView({ lister.list($0) }) else {
+                leftOut.unlistedEntries += 1
+                return
+            }
+            for command in commands where !command.isRepeat && (command.kind == .command || command.kind == .transaction) {
+                leftOut.commandCount += 1
+                leftOut.lastTime = time
+                if leftOut.commands.count < LeftOut.commandsMax { leftOut.commands.append((entry.index, time, command)) }
+            }
+        }
+        return leftOut
+    }
+
+    /// Applies entries as they are read. Entries after the last one still deliver their orders to a long script, so that a script that
+    /// SCRIPT KILL ended also ends here.
+    private final class Replay {
+        private let machine: StateMachine
+        private let last: LogIndex
+        private let nobody: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+        /// The suspended entry, if there is one, and those read since.
+        private var pending: [Entry] = []
+        private var isMalformed: Bool = false
+
+        init(_ machine: StateMachine, through last: LogIndex) {
+            self.machine = machine
+            self.last = last
+        }
+
+        private var canContinue: Bool { machine.appliedIndex < last && !isMalformed && machine.clusterVersion <= .newest }
+
+        func take(_ entry: Entry) {
+            guard canContinue else { return }
+            isMalformed = entry.kind == .command && !entry.payload.withView { CommandBatch.validatePayload($0) }
+            pending.append(entry)
+            applyPending()
+        }
+
+        private func applyPending() {
+            while canContinue, let entry = pending.first {
+                if machine.apply(entry, replies: nobody) {
+                    pending.removeFirst()
+                } else if machine.awaitsOrder, !machine.hearOrders(among: pending) {
+                    return
+                }
+            }
+        }
+
+        func finish() throws(PointInTimeRecoveryError) -> StateMachine {
+            machine.dispenseWithOrders()
+            applyPending()
+            if machine.clusterVersion > .newest { throw .newerVersion(machine.clusterVersion) }
+            if machine.appliedIndex < last { throw .malformedEntry(pending.last?.index ?? machine.appliedIndex.next) }
+            return machine
+        }
+    }
+}
+
+/// Why a stopped cluster can't be recovered to the chosen point.
+package enum PointInTimeRecoveryError: Error, Equatable, Sendable {
+    case differentClusters(ClusterID, ClusterID)
+    case duplicateNode(NodeID)
+    case noQuorum(counted: [NodeID], voters: [NodeID], committed: LogIndex)
+    case beyondLog(LogIndex, last: LogIndex)
+    /// The files do not reach back to the chosen point. The earliest state that they can rebuild, if there is one.
+    case compacted(earliest: LogIndex?, time: WallTime?)
+    case unreadable(NodeID, StorageError)
+    case malformedEntry(LogIndex)
+    case newerVersion(ClusterVersion)
+}
