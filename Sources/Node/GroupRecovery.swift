@@ -86,6 +86,8 @@ struct GroupRecovery: RecoveryVisitor {
                 if !machine.hearOrders(among: (0...known).map { tail[$0] }) { return }
             }
             state.appliedIndex = next
+            // A running node frees flushed keys between entries. No client waits here, so they go before the next entry allocates.
+            while machine.hasDropped { machine.freeDropped() }
         }
         while tailBytes > cacheBytesMax, let oldest = tail.first, oldest.index <= state.appliedIndex, tail.count > 1 {
             tailBytes -= oldest.payload.count

@@ -288,13 +288,21 @@ package final class StateLoader {
             entry.integerField = integer
             digest.append(withDecimal(integer) { Digest($0, seed: machine.seed) })
         case StateForm.plain, StateForm.raw:
-            let bytes = try reader.bytes()
+            let count = try reader.count()
+            let isLong = count > Digest.pieceBytes
+            var ahead = reader
+            let bytes = try ahead.bytes(isLong ? count / LongStringBuilder.trustDivisor : count)
             let fixed = key.count + StoredKey.headerBytes + (head.deadline == nil ? 0 : StoredKey.deadlineBytes)
-            let capacity = StoredKey.capacity(for: bytes.count, fixed: fixed)
+            let capacity = StoredKey.capacity(for: count, fixed: fixed)
             if capacity > Int(UInt32.max) { throw .bad("a string is too long") }
             entry = allocate(key, head, flags: head.form == StateForm.raw ? [.raw] : [], capacity: capacity)
-            entry.lengthField = bytes.count
+            entry.lengthField = count
             entry.capacityField = capacity
+            if isLong {
+                open = (key.array, head, LongStringBuilder(seed: machine.seed, entry: entry))
+                return
+            }
+            reader = ahead
             entry.bytesStart.copyMemory(from: bytes.start, byteCount: bytes.count)
             digest.append(Digest(bytes, seed: machine.seed))
         default: throw .bad("a value's form is not known")
@@ -371,6 +379,9 @@ package final class StateLoader {
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
         if !keeps { return try skip(digest) }
+        if head.type == .string, let entry = (builder as? LongStringBuilder)?.takeEntry() {
+            return try insert(entry, digest, keyspace)
+        }
         let value = builder.finish()
         let entry = key.withView { allocate($0, head, flags: [], capacity: 0) }
         entry.collectionField = Unmanaged.passRetained(value).toOpaque()
