@@ -196,6 +196,7 @@ package struct CodeBug: Sendable {
         .init("fetchOnOldLink", "Pieces of a state file that a broken link lost are not asked for again: the node stays behind."),
         .init("installWithoutMembers", "An installed state file does not bring its members: a node counts with an old majority."),
         .init("installKeepsCaches", "Clients that cache are not told when a state file is installed: they keep old values."),
+        .init("installForgetsRemoved", "After an install, the clients of a node that was removed before are never cleaned up."),
         .init("installWithoutAudience", "An installed state does not know its node: clients that wait or listen get nothing."),
         .init("heldRepliesStay", "Replies held for a snapshot are not sent at its end: their clients wait for ever."),
         .init(

@@ -12,7 +12,7 @@ extension Group {
         machine.scriptSlice = node.options.scriptSlice
         if scriptSince != nil && !machine.isSuspended { scriptSince = nil }
         if suspendedRead != nil { goOnReading() }
-        if committed.isEmpty || suspendedRead != nil || isOutdated { return }
+        if committed.isEmpty || suspendedRead != nil || isOutdated || resync != nil { return }
         machine.hearOrders(among: committed)
         var entries: [Entry] = []
         swap(&entries, &committed)
@@ -32,10 +32,12 @@ extension Group {
     /// Applies entries until a script is suspended; returns how many are applied.
     private func apply(_ entries: [Entry]) -> Int {
         var count = 0
+        let sessionCount = machine.sessionCount
         for entry in entries {
             if !apply(entry) { break }
             if entry.kind == .empty { raiseVersion() }
             count += 1
+            if digests.isRequested { beginDigestRound() }
             if !partsToRecord.isEmpty { node.recordWaitingParts() }
             while let oldest = proposedAt.first, oldest.index <= entry.index {
                 node.statistics.replicationTime.record(node.now.instant - oldest.instant)
@@ -45,6 +47,7 @@ extension Group {
         }
         node.statistics.entriesApplied += UInt64(count)
         raft.applied(through: machine.appliedIndex)
+        if machine.sessionCount != sessionCount { node.followDeparted() }
         announceToAudience()
         noteOwnProgress()
         return count
@@ -75,7 +78,10 @@ extension Group {
                 machine.execute(reply: nobody)
             }
             if machine.isSuspended { return true }
-            if case .notice = item.kind, !followVersion() { return false }
+            if case .notice = item.kind {
+                if !followVersion() { return false }
+                digests.observe(machine.arguments, from: item.owner)
+            }
             if !deliveries.isEmpty || !node.caches.readsWithin.isEmpty { node.deliver(by: item) }
             return true
         }

@@ -9,7 +9,7 @@ func inPlace<Value, Answer>(_ value: inout Value, _ question: (inout Value) -> A
 /// What consensus asks for, and what the disk gives it.
 extension Group {
     /// What every turn asks of consensus.
-    var canServe: Bool { inPlace(&raft) { $0.canServe } }
+    var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
     var raftDeadline: Instant { inPlace(&raft) { $0.nextDeadline } }
 
     /// Keeps account of how long no leader has been known.

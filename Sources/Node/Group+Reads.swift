@@ -51,7 +51,7 @@ extension Group {
     /// Serves the granted reads whose index is applied.
     func serveReads() {
         // Nobody sees the state in the middle of a script.
-        while !machine.isSuspended, let batch = reads.next, let needed = batch.index {
+        while !holdsBackReads, let batch = reads.next, let needed = batch.index {
             if needed > machine.appliedIndex && !(isPlanted("readOneEarly") && needed.previous <= machine.appliedIndex) {
                 return meets("readBeforeApply")
             }
@@ -103,6 +103,7 @@ extension Group {
         guard case .command(let command) = node.table.resolve(node.readArguments) else {
             return check(false, "a read that was taken is a command")
         }
+        check(resync == nil, "a state that is being replaced is not read")
         if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
         node.statistics.reads += 1
         let before = connection.output.count
@@ -189,7 +190,7 @@ extension Group {
     /// Reads that found no leader for too long, or stand behind a script for too long, are refused: they were certainly not executed.
     func refuseWaitingReads() {
         if leader == nil { while let batch = reads.takeOverdue(isOverdue) { refuse(batch, refusal.description) } }
-        while machine.isSuspended, refusesBehindScript, let batch = reads.next {
+        while holdsBackReads, refusesBehindScript, let batch = reads.next {
             reads.removeNext()
             refuse(batch, refusalOfReads)
         }
@@ -237,7 +238,8 @@ extension Group {
 
     /// Why commands are refused: there is no leader, this node can't be believed yet, or its disk is full.
     var refusal: StaticString {
-        raft.isReturning ? Node.returningError : node.isStuckWithoutRoom ? Node.stuckError : Group.noLeaderError
+        if isDiverged { return Group.divergedError }
+        return raft.isReturning ? Node.returningError : node.isStuckWithoutRoom ? Node.stuckError : Group.noLeaderError
     }
 
     private static let noLeaderError: StaticString =

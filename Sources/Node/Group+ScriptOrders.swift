@@ -15,6 +15,7 @@ extension Group {
 
     /// Whether something committed can be applied, or gone on with, without waiting for anybody.
     var canApply: Bool {
+        if resync != nil { return false }
         if machine.awaitsOrder { return committed.last?.index ?? .zero > machine.ordersHeardThrough }
         return !committed.isEmpty || machine.isSuspended
     }

@@ -64,7 +64,7 @@ extension Group {
     }
 
     /// Whether reads wait no longer for the script at work: it takes too long, or awaits an order that nobody can give.
-    var refusesBehindScript: Bool { node.isScriptOverdue || machine.awaitsOrder && node.isRefusingCommands }
+    var refusesBehindScript: Bool { node.isScriptOverdue || (machine.awaitsOrder || resync != nil) && node.isRefusingCommands }
 
     /// What they are told then.
     var refusalOfReads: String { node.isRefusingCommands || leader == nil ? refusal.description : node.busyError }

@@ -107,7 +107,7 @@ extension Group {
 
     /// Goes on with what waited for the end of a script, as far as there isn't another one.
     func goOnBehindScript() {
-        if machine.isSuspended && !refusesBehindScript { return }
+        if holdsBackReads && !refusesBehindScript { return }
         let waiting = awaitingScript.ordered()
         awaitingScript.removeAll()
         for id in waiting { if let connection = node.clients[id.rawValue] { node.servePostponed(connection) } }
@@ -118,7 +118,6 @@ extension Group {
     func leaveSuspended() {
         if !machine.isSuspended { return }
         machine.dropSuspended()
-        committed.removeAll()
         suspendedCommand = nil
         node.ownTransaction = nil
         if let read = suspendedRead {

@@ -57,8 +57,8 @@ final class Group {
     // As follower.
     /// At this moment, or later, a leader heard of this node, and all that was committed by then is applied.
     var contactAt = Instant(nanoseconds: 0)
-    /// The leader that commands can be given to: none while this member can't be believed itself (`Raft+Returning`).
-    var leader: NodeID? { raft.isReturning ? nil : raft.leader }
+    /// The leader that commands can be given to: none while this member can't be believed itself (`Raft+Returning`, `Resync`).
+    var leader: NodeID? { raft.isReturning || isDiverged ? nil : raft.leader }
     /// Leader and term that `proposals.sentThrough` is about.
     var sentTo: (leader: NodeID, term: Term)?
     /// Own commands up to this number may have been taken before that leader led, or before the link with it was opened.
@@ -92,6 +92,9 @@ final class Group {
     /// Clients that may have their postponed reads then.
     var awaitingScript: Set<ConnectionID> = []
     let files = StateFiles()
+    /// Set while `machine` must not be used.
+    var resync: Resync?
+    let digests: DigestCheck
     /// DEBUG RELOAD in progress, or waiting for a state file that reaches this entry.
     var selfCheck: SelfCheck?
     var reload: (connection: ConnectionID, index: LogIndex)?
@@ -100,11 +103,11 @@ final class Group {
     /// Nodes whose commands were committed in this turn and who should hear of it at once.
     var toAnnounce: [NodeID] = []
 
-    init(id: GroupID, raft: Raft, machine: StateMachine, proposals: ProposalQueue) {
+    init(id: GroupID, raft: Raft, machine: StateMachine, proposals: ProposalQueue, digests: DigestCheck) {
         self.id = id
         self.raft = raft
         self.machine = machine
         self.proposals = proposals
-        machine.loadLibraries()
+        self.digests = digests
     }
 }

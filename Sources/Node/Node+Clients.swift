@@ -354,7 +354,7 @@ extension Node {
 
     /// Without a leader for a while, commands are refused at the door: they are certainly not executed.
     var isRefusingCommands: Bool {
-        if isStuckWithoutRoom { return true }
+        if isStuckWithoutRoom || group.isDiverged { return true }
         guard let since = group.leaderlessSince else { return false }
         return now.instant - since > options.noLeaderGrace
     }

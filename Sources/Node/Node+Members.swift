@@ -14,12 +14,12 @@ extension Node {
         }
         for peer in present where peerPosition(peer) == nil {
             let place = insert(peer)
-            departed.removeAll { $0.id == peer }
             log(
                 .notice,
                 "node \(peer) joins at \(peers[place].address.isEmpty ? "an address not known here" : peers[place].address)")
         }
         for index in peers.indices where peers[index].address.isEmpty { peers[index].address = address(of: peers[index].id) }
+        followDeparted()
         learnAddresses()
         isTurnWanted = true
     }
@@ -89,19 +89,12 @@ extension Node {
         log(
             .notice,
             "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
-        noteDeparted(peer.id)
         guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return }
         if link.isOpen {
             channelClosed(to: peer.id)
             tellUnheard(peer.id, since: min(link.heardAt, now.instant))
         }
         if link.isOpen && isCertain { tellRemoval(of: peer.id, on: link) } else { closeLink(link) }
-    }
-
-    /// The clients of a node that went are to be looked after until nothing of theirs is in the state (`Group+AbsentNodes`).
-    func noteDeparted(_ node: NodeID) {
-        if departed.contains(where: { $0.id == node }) { return }
-        departed.append(newPeer(node))
     }
 
     // MARK: the node that was removed

@@ -348,11 +348,12 @@ extension Node {
         if frame.type.isCounted && !admits(frame, from: peer, on: link) { return }
         switch frame.type {
         case .raft where frame.group == group.id:
-            guard let message = MessageCodec.decode(frame.payload, from: peer, to: id) else {
+            guard var message = MessageCodec.decode(frame.payload, from: peer, to: id) else {
                 log(.warning, "closed the link with node \(peer): a Raft message is malformed")
                 return closeLink(link)
             }
             notePromise(message)
+            if group.resync != nil { group.limitBacklog(&message) }
             group.raft.receive(message, now: now, random: random.next())
         case .removal: toldOfRemoval(frame.payload, on: link)
         case .pulse: takePulse(frame.payload, from: peer, on: link)

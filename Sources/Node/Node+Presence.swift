@@ -45,6 +45,7 @@ extension Node {
         }
         leadFromTheMiddle()
         group.raiseVersion()
+        group.requestDigests()
         group.lookAfterWaiting()
     }
 

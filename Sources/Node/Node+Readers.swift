@@ -128,7 +128,7 @@ extension Node {
         while waiting.served < waiting.reads.count && !connection.isBehind {
             let read = waiting.reads[waiting.served]
             let isRefused = read.isRefused || group.refusesBehindScript
-            if group.owesScriptReply(connection) || group.machine.isSuspended && !isRefused {
+            if group.owesScriptReply(connection) || group.holdsBackReads && !isRefused {
                 return group.awaitScript(connection)
             }
             waiting.served += 1

@@ -17,6 +17,7 @@ extension Node {
         wakeSleepers()
         endPause()
         group.applyCommitted()
+        if group.digests.hasFindings { group.actOnDigests() }
         if !group.awaitingScript.isEmpty || group.reload != nil { group.goOnBehindScript() }
         if group.machine.isSuspended { group.noteScript() }
         if !group.ordering.enders.isEmpty { group.answerEnders() }
@@ -40,6 +41,7 @@ extension Node {
             refuseOverdueProbes()
             group.continueSelfCheck()
             let slice = backgroundSlice()
+            group.continueDigest(slice: slice)
             group.continueStateFiles(slice: slice)
             closeIdleClients()
             closeAnsweredClients()

@@ -209,7 +209,7 @@ package final class Node {
         var recovery = GroupRecovery(
             machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
             scriptStretch: options.scriptStretch,
-            cacheBytesMax: options.raft.cacheBytesMax, progress: progress)
+            cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax), progress: progress)
         recovery.applyMarker = applyMarker
         let recovered = try WriteAheadLog.recover(
             from: source, identity: identity, options: options.log, visitor: &recovery)
@@ -235,12 +235,12 @@ package final class Node {
         committedAtStart = raft.commitIndex
         group = Group(
             id: .first, raft: raft, machine: recovery.machine,
-            proposals: ProposalQueue(owner: options.id, incarnation: incarnation))
+            proposals: ProposalQueue(owner: options.id, incarnation: incarnation),
+            digests: DigestCheck(id: options.id, interval: options.digestCheckInterval, now: now.instant))
         var snapshotOptions = options.snapshots
         snapshotOptions.node = options.id
         snapshotOptions.incarnation = incarnation
         participant = SnapshotParticipant(options: snapshotOptions, now: now.instant)
-        group.machine.execution.deliveries.audience = (options.id, incarnation)
         marks = ChangeMarks(now.instant, changes: recovery.machine.changes)
         changesBefore = recovery.machine.changes
         self.now = now
@@ -259,17 +259,16 @@ package final class Node {
         if let restart = recovery.restart { log.restart(group: .first, behind: restart.index, term: restart.term) }
         swap(&self.effects, &effects)
         describeRecovery(recovered.report)
-        _ = group.followVersion()
+        adoptStateMachine()
         learnAddresses()
-        for node in group.machine.nodesWithRuns where node != id && peerPosition(node) == nil { noteDeparted(node) }
         reserveVote()
         if group.raft.isReturning { standingReason = "it came back with less than it had in an earlier run" }
         if recovery.incarnation == Incarnation(0) { requireNewState() }
         take(states)
+        if log.isDiverged { group.markDiverged("its digest differed from the majority's before the restart") }
         try recoverSnapshots(from: source)
         endTurn()
         swap(&self.effects, &effects)
-        timeScripts(of: group.machine)
     }
 
     /// Takes one event. What it leads to is appended to `effects`, at the latest by the next `turnEnded`.
@@ -365,6 +364,11 @@ package final class Node {
     package var hasFirstMembers: Bool { group.raft.configuration.newestID == NodeID(0) }
     /// The state machine, to be looked at between events only.
     package var machine: StateMachine { group.machine }
+    /// Whether the state machine is unusable until a state file replaces it, and whether that is because it has diverged.
+    package var isResyncing: Bool { group.resync != nil }
+    package var isDiverged: Bool { group.isDiverged }
+    /// Whether this run has seen replicas report different digests.
+    package var hasSeenDigestsDiffer: Bool { group.digests.mismatchCount > 0 || group.digests.conflict != nil }
     /// Clients that were closed because their commands were executed where this node did not see it.
     package var clientsClosedForUnknown: UInt64 { statistics.clientsClosedForUnknown }
     /// Whether this node would notice that `peer` came back without the run that it is in, or as it was in an earlier one.

@@ -32,6 +32,8 @@ package struct NodeOptions: Sendable {
     package var goneAfter = Nanoseconds.milliseconds(30_000)
     /// Without a link with another node for this long, also the one of the two dials that is dialled else (`Node.dialDue`).
     package var forlornAfter = Nanoseconds.milliseconds(5_000)
+    /// How often the leader has the replicas compare their digests (`DigestCheck`); nil for never.
+    package var digestCheckInterval: Nanoseconds? = .milliseconds(600_000)
     /// Where files were set aside that the node could not start from. Without a log it is then no new node, and begins no new cluster.
     package var damagedFiles: String?
     /// Wall clocks that differ by no more than this agree (`ClusterClock`).

@@ -101,7 +101,7 @@ extension Group {
     /// Begins to read when the state file is there that DEBUG RELOAD waits for; false where it is not.
     @discardableResult func beginSelfCheck() -> Bool {
         // Where the newest file was found damaged, the log may not reach back to the one that is left, or to the empty state.
-        guard let (connection, index) = reload, files.newest?.index ?? .zero >= max(index, raft.baseIndex), !machine.isSuspended
+        guard let (connection, index) = reload, files.newest?.index ?? .zero >= max(index, raft.baseIndex), !holdsBackReads
         else {
             return false
         }

@@ -204,7 +204,7 @@ struct RecordHeader: Equatable {
     var kind: UInt8 = 0
     var group = GroupID.first
     /// Of an entry, a commit hint, a base, a restart: the index. Of a hard state: the vote (0 for none). Of an incarnation: the
-    /// number. Of `trimmed`: the sequence number of the first frame kept. Of a peer: its run. Of a standing: 1 for less than it had.
+    /// number. Of `trimmed`: the sequence number of the first frame kept. Of a peer: its run. Of a standing: its flags.
     var index: UInt64 = 0
     /// Of an entry, a hard state, a base, a restart, a peer.
     var term: UInt64 = 0

@@ -231,6 +231,7 @@ package struct LogInspector {
     private func describeOwn(_ header: RecordHeader, _ payload: ByteView) -> (InspectedRecord.Kind, String) {
         switch header.type {
         case .trimmed: return (.trimmed, "frames before \(header.index)")
+        case .standing where header.index & LogFormat.divergedFlag != 0: return (.standing, "diverged from the majority")
         case .standing: return (.standing, header.index == 0 ? "whole" : "came back with less than it had")
         case .peer:
             guard let memory = PeerMemory(run: header.index, term: header.term, payload: payload) else {

@@ -287,7 +287,9 @@ struct LogRecovery {
                 throw Misplaced(reason: "what it remembers of another node makes no sense")
             }
             log.remember(memory)
-        case .standing: log.isReturning = header.index != 0 && !isPlanted("recoverAsWhole")
+        case .standing:
+            log.isReturning = header.index & LogFormat.returningFlag != 0 && !isPlanted("recoverAsWhole")
+            log.isDiverged = header.index & LogFormat.divergedFlag != 0
         case .trimmed:
             trimmedBefore = max(trimmedBefore, header.index)
         }

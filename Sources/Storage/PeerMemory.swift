@@ -52,6 +52,12 @@ package struct PeerMemory: Equatable, Sendable {
     }
 }
 
+extension LogFormat {
+    /// The flags of a `standing` record.
+    static let returningFlag: UInt64 = 1
+    static let divergedFlag: UInt64 = 2
+}
+
 extension WriteAheadLog {
     /// What is remembered of `node`.
     package func memory(of node: NodeID) -> PeerMemory { memories.first { $0.node == node } ?? PeerMemory(node: node) }
@@ -91,11 +97,21 @@ extension WriteAheadLog {
         if isReturning { acknowledge(.standing) }
     }
 
-    private func appendStanding() { appendRecord(RecordHeader(type: .standing, index: isReturning ? 1 : 0)) }
+    /// Appends whether this node's state has diverged and was not replaced yet.
+    package func append(isDiverged: Bool) {
+        if self.isDiverged == isDiverged { return }
+        self.isDiverged = isDiverged
+        appendStanding()
+    }
+
+    private func appendStanding() {
+        let flags = (isReturning ? LogFormat.returningFlag : 0) | (isDiverged ? LogFormat.divergedFlag : 0)
+        appendRecord(RecordHeader(type: .standing, index: flags))
+    }
 
     /// States again what must outlive the segments that go.
     func restateMemories() {
         for memory in memories where !isPlanted("forgetMemories") { append(record: memory) }
-        if isReturning { appendStanding() }
+        if isReturning || isDiverged { appendStanding() }
     }
 }

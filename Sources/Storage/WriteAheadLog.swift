@@ -30,6 +30,8 @@ package final class WriteAheadLog {
     var memories: [PeerMemory] = []
     /// This node came back with less than it had and was not given back its state yet.
     package internal(set) var isReturning = false
+    /// This node's state differs from the majority's, so its state files must not be used or served.
+    package internal(set) var isDiverged: Bool = false
 
     /// Number of the next operation, over everything that this log emits in this run.
     var nextOperation: UInt64 = 1

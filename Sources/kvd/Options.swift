@@ -141,6 +141,10 @@ extension Options {
         help: "How many bytes the log grows before a state file is written and the log's older part goes; more when the state "
             + "file itself is longer.",
         problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
+    private static let digestCheckSeconds = Option<Int>(
+        "digest-check-seconds", default: 600, placeholder: "seconds",
+        help: "How often this node, as leader, has the replicas compare digests of their data; 0 turns the check off.",
+        problem: { $0 >= 0 && $0 <= 604_800 ? nil : "a number from 0 to 604800" })
     private static let stateRate = Option<Int>(
         "state-rate", default: 8 << 20, placeholder: "bytes",
         help:
@@ -174,7 +178,7 @@ extension Options {
         version: "kvd \(Version.coracle) (compatible with Redis \(Version.redis))",
         declares: [
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
-            stateFileLogBytes, stateRate, network, diskMode,
+            stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
             directIO, clientsMax,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
         ] + SecurityFlags.all,
@@ -209,6 +213,8 @@ extension Options {
         node.stateFiles.logBytesMin = values[stateFileLogBytes]
         node.stateFiles.tailBytes = min(node.stateFiles.tailBytes, values[stateFileLogBytes] / 2)
         node.stateFiles.busyBytesPerSecond = values[stateRate]
+        let digestSeconds = UInt64(values[digestCheckSeconds])
+        node.digestCheckInterval = digestSeconds == 0 ? nil : .milliseconds(digestSeconds * 1000)
         node.limits.clientsMax = values[clientsMax]
         let security: SecurityOptions
         do { security = try SecurityFlags.options(values, cluster: node.clusterID, node: id) } catch { return .failure(error) }

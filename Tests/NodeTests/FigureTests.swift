@@ -212,6 +212,11 @@ import Testing
         cluster_id:0
         cluster_version:0
         standing:whole
+        diverged:0
+        digest_conflict:0
+        digest_checks:0
+        digest_checked_index:0
+        digest_mismatches:0
         raft_role:leader
         raft_term:0
         raft_leader:0

@@ -64,6 +64,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case strandCandidate
     /// A minority goes down and stays so, and all else heals: the others have to agree on a leader, and catch up with it (`Simulation+Calm`).
     case bareMajority
+    /// A key appears in one replica's state (`Simulation+Divergence`).
+    case corruptReplica
 
     /// What harsh runs add (`Simulation+Harshness`).
     static let harsh: [FaultKind] = [
@@ -75,6 +77,6 @@ package enum FaultKind: String, CaseIterable, Sendable {
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
     /// What every run may have.
     static let usual = allCases.filter {
-        !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader
+        !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader && $0 != .corruptReplica
     }
 }

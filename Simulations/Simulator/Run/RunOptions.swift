@@ -34,6 +34,8 @@ package struct RunOptions: Sendable {
     package var log: LogOptions
     package var limits = NodeLimits()
     package var stateFiles = StateFileOptions()
+    /// How often replicas compare digests; nil for never.
+    package var digestCheckInterval: Nanoseconds?
     /// Clients ask for state files.
     package var asksForSaves = false
     package var disk: SimulatedDisk.Speed
@@ -287,6 +289,7 @@ package struct RunOptions: Sendable {
         if planted == nil { drawStreams() }
         mixesReleases = planted == nil && joining.chance(1, in: 4)
         if planted == nil, isHarsh { drawHarshness(keepsDuration: duration != nil) }
+        if planted == nil, isHarsh { drawDigestChecks() }
     }
 
     /// Clients that stream, and faults that coincide.

@@ -48,6 +48,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var undecided = 0
     /// Machines that came back with less than they had.
     package var losses = 0
+    /// Replicas whose state was corrupted.
+    package var corruptions: Int = 0
     /// Changes of the members that were committed.
     package var memberChanges = 0
     /// Times that a copy of an older run was put back while the only other one with an entry went down.
@@ -82,6 +84,7 @@ package struct RunReport: Sendable {
         text +=
             "\(s.events) events, \(s.operations) operations (\(s.acknowledged) answered, \(s.unknown) unknown, \(s.refused) refused), "
         text += "\(s.drawn) drawn, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
+        if s.corruptions > 0 { text += ", \(s.corruptions) replicas corrupted" }
         if s.losses > 0 { text += ", \(s.losses) came back with less" }
         if s.memberChanges > 0 { text += ", \(s.memberChanges) changes of the members" }
         if s.olderRuns > 0 { text += " (\(s.olderRuns) of them with a copy of an older run, and alone)" }

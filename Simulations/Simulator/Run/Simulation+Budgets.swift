@@ -101,7 +101,7 @@ extension Simulation {
         machine.inside.spending.stateFiles = node.stateFilesWritten
         let isTroubled =
             options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.disksRot
-            || options.faultWeights.contains { $0.kind == .fullDisk }
+            || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
         guard !isTroubled, let written = machine.disk.promises?.writtenBytes else { return }
         let bytes = written - machine.inside.spending.logBytesAtStart
         // One for the log that the run began with, and one for what is on its way to the disk.

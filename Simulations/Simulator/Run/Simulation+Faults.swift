@@ -72,6 +72,7 @@ extension Simulation {
             networkSlowness = faultRandom.choice(of: [3, 20])
             queue.schedule(.networkRecovers, at: time + faultSpan())
         case .changeMembers: changeMembers()
+        case .corruptReplica: corruptReplica()
         case .stallDisk: stall([faultRandom.choice(of: machines)])
         case .resetAtRead: readsUntilReset = 1 + faultRandom.index(below: 4)
         case .stallAllDisks: stall(machines)

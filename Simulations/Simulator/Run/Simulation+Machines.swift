@@ -75,6 +75,7 @@ extension Simulation {
         result.scriptStretch = options.scriptStretch
         result.snapshots = options.snapshots
         result.stateFiles = options.stateFiles
+        result.digestCheckInterval = options.digestCheckInterval
         return result
     }
 

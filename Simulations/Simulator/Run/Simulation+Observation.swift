@@ -66,9 +66,11 @@ extension Simulation {
             }
             try observeMembers(machine, raft)
         }
-        if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended {
+        if options.planted == nil { try judgeAlarms(machine, node) }
+        if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
             machine.seen.appliedIndex = node.machine.appliedIndex
             try observeState(machine, node)
+            if options.planted == nil { try compareDerivedState(machine, node) }
             if options.changesMembers { membership.applied[raft.appliedIndex] = raft.configuration(at: raft.appliedIndex) }
             try observeTime(machine, node)
             if isOpening { try openIfDecided(node) }
@@ -138,6 +140,7 @@ extension Simulation {
         var value = digest.high ^ digest.low
         if options.planted == .otherState, machine.index == 0, committed.lastIndex > LogIndex(50) { value ^= 1 }
         trace.add(value)
+        if isCorrupted(node) { return }
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
     }
 

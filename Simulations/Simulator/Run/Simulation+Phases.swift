@@ -122,6 +122,7 @@ extension Simulation {
                 return false
             }
         }
+        if !replicasAreRepaired { return false }
         if try !snapshotsAreOver() {
             unsettled = "a snapshot does not end"
             return false

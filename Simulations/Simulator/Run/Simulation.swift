@@ -106,6 +106,7 @@ package final class Simulation {
     /// Commands that have asked for a state file.
     var savesAsked = 0
     var digests = StateDigests()
+    var divergence: DivergenceRecord = DivergenceRecord()
     var cuts: CutOracle
     var partsStored = 0
     /// State files that each node had written when it was looked at last.

@@ -75,7 +75,7 @@ package struct NodeStatus: Equatable, Sendable {
             throw Failure("\(client) answers KV.STATUS with something else; is it a kvd?")
         }
         figures = stride(from: 0, to: elements.count, by: 2).map { (elements[$0].text ?? "", elements[$0 + 1]) }
-        if let reason = text("standing-reason") { self.reason = "without a vote until it has its state back: \(reason)" }
+        if let reason = text("standing-reason") { self.reason = "out of service until it has its state back: \(reason)" }
     }
 
     /// What to do when a node has answered, but refuses this tool; nil for any other `reason`.

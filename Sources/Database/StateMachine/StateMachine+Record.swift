@@ -29,6 +29,20 @@ extension StateMachine {
         check(open == nil, "a state is abandoned between two entries")
         for keyspace in execution.keyspaces { keyspace.removeAll() }
     }
+
+    /// Like `abandon`, but keeps the system records: a node needs its users and subscribers while it loads the next state.
+    package func abandonKeys() {
+        check(open == nil, "a state is abandoned between two entries")
+        for keyspace in execution.databases { keyspace.removeAll() }
+    }
+
+    /// For tests of the digest check: adds a key behind the log's back, as a bug or faulty RAM would. False if that can't be done now.
+    package func corrupt(key: ByteView, database: Int) -> Bool {
+        if open != nil || isSuspended || openRecords > 0 || changes == 0 { return false }
+        let stamp = ChangeStamp(version: changes, accessSeconds: 0)
+        execution.keyspaces[database].setString(key, key, form: .plain, deadline: .none, stamp: stamp)
+        return true
+    }
 }
 
 extension StateRecord {

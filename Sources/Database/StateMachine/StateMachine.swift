@@ -307,6 +307,7 @@ package final class StateMachine {
 
     /// The nodes whose proposals were ever applied, ascending.
     package var nodesWithRuns: [NodeID] { sessions.sessions.map(\.node) }
+    package var sessionCount: Int { sessions.sessions.count }
 
     // MARK: reading
 

@@ -48,6 +48,10 @@ package enum Notice: UInt8, Sendable {
     case usersLoaded = 113
     /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
     case readTime = 184
+    /// Every replica computes the digest of its state after this entry: the ids of the voters. From version 4 on, as the next one.
+    case digestRequested = 168
+    /// The sender's digest: the index of the entry that requested it, the high half, the low half.
+    case digestComputed = 169
 }
 
 extension StateMachine {
@@ -95,6 +99,8 @@ extension StateMachine {
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.clock.raise(to: numbers[0]) }
         // Orders were looked for before this entry's turn came.
         case .scriptGoesOn, .scriptEnds: return
+        // The node compares digests, outside of the state that they describe.
+        case .digestRequested, .digestComputed: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,
             .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered:
             return

@@ -86,7 +86,7 @@ extension Node {
     // MARK: without the present users
 
     private var isCutOff: Bool {
-        if isStuckWithoutRoom { return true }
+        if isStuckWithoutRoom || group.isDiverged { return true }
         return group.raft.leader == nil && group.leaderlessSince.map { now.instant - $0 >= Node.cutOffAfter } ?? false
     }
 

@@ -80,6 +80,8 @@ extension Node {
     /// What an operator must know of what this node keeps, for INFO and KV.STATUS; empty where all is well.
     var storageWarning: String {
         [
+            divergenceWarning,
+            group.digests.conflict,
             group.files.logDamage.map { "a part of the log can't be read: \($0)" },
             group.lacksFileForLog
                 ? "the state file that the log begins behind is damaged; don't stop the node before there is another" : nil,
@@ -93,6 +95,8 @@ extension Node {
         ]
         .compactMap { $0 }.joined(separator: "; ")
     }
+
+    var divergenceWarning: String? { group.resync?.divergence.map { "this node's data has diverged and is resyncing: \($0)" } }
 
     func answerSave(_ body: (ClientConnection) -> Void) {
         let waiting = group.files.waitingForSave

@@ -17,6 +17,11 @@ extension Node {
             participant.recordFailed(id, now: now.instant)
             return
         }
+        if group.resync != nil {
+            log(.warning, "snapshot \(id): this node is replacing its state and can't record a part")
+            participant.recordFailed(id, now: now.instant)
+            return
+        }
         // What the entry at work does hangs on nothing that comes from now on, but for orders to its script: the database is recorded when it is applied.
         if group.machine.isSuspended { return group.partsToRecord.append((id, LocalState(of: self), nil)) }
         beginPart(id, LocalState(of: self))

@@ -16,6 +16,7 @@ extension Group {
     /// Goes on with everything that has to do with state files, at the end of a turn.
     func continueStateFiles(slice: Int) {
         freeRetired()
+        continueResync()
         continueFetching()
         if files.writing == nil && isStateFileDue { beginStateFile() }
         // What was asked for is there.
@@ -57,7 +58,7 @@ extension Group {
         if (node.shutdown != nil && !isAloneInMemory) || files.fetching?.isWhole == true || node.now.instant < files.retryAt {
             return false
         }
-        guard machine.appliedIndex > files.newest?.index ?? .zero, !machine.isSuspended else { return false }
+        guard machine.appliedIndex > files.newest?.index ?? .zero, !holdsBackReads else { return false }
         if isGivenUp(from: machine.appliedIndex) || wouldReplaceOnlyFile { return false }
         return files.isWanted || lacksFileForLog || needsFileToMendLog || node.log.writtenBytes - files.logMark > logBytesMax
     }
@@ -124,10 +125,10 @@ extension Group {
         !job.isEncoded && job.underWay.count < node.options.stateFiles.operationsMax
     }
 
-    /// Whether there is state to be encoded or read back, for a state file or a part of a snapshot.
+    /// Whether there is state to be encoded or read back, for a state file, a part of a snapshot or a digest.
     var encodesState: Bool {
         if let job = files.writing, job.readBack?.canAdvance ?? canEncode(job) { return true }
-        return node.partJobs.contains { node.canAdvance($0) }
+        return digests.isComputing || node.partJobs.contains { node.canAdvance($0) }
     }
 
     func emit(_ actions: [DiskOperation.Action]) -> [UInt64] { actions.map { node.log.emit($0, into: &node.effects.disk) } }

@@ -10,22 +10,48 @@ import Storage
 /// of their replies. So a connection that waits for one of those is closed, its outcome unknown (docs/design.md, 4.5); a
 /// connection whose commands all come later notices nothing.
 extension Group {
+    /// Frees the old keys, in steps, before the new ones are loaded: a node needs memory for one state, not two. True when they are gone.
+    ///
+    /// The node's own files and log stay until the installation, so a crash in between loses nothing.
+    func freeStateForInstall() -> Bool {
+        if resync == nil {
+            // What is known to be committed is still answered.
+            applyCommitted()
+            beginResync()
+        }
+        // A snapshot part that is being written would keep the keys alive anyway.
+        if machine.openRecords > 0 { return false }
+        resync?.freeKeys(of: machine)
+        machine.freeDropped()
+        if machine.hasDropped { node.isTurnWanted = true }
+        return !machine.hasDropped
+    }
+
+    /// Whether Raft can move its applied index to `index` now. A resyncing node keeps replicating, so its log may have passed the file.
+    func canInstall(through index: LogIndex) -> Bool {
+        if index > raft.commitIndex { return raft.role != .leader }
+        return index <= min(raft.durableIndex, committed.last?.index ?? .zero)
+    }
+
     func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
         guard let file = fetching.file else { return check(false, "what is installed is whole") }
-        // What is known to be committed is still answered.
-        applyCommitted()
         files.fetching = nil
         let outcome = raft.installed(
             index: file.index, term: file.term,
             configuration: isPlanted("installWithoutMembers") ? nil : fetching.writer?.header.configuration, now: node.now)
         switch outcome {
         case .notNeeded:
-            files.toDiscard.append(file.name)
-            node.log(.info, "needs no state file any more")
-            return
+            // The log has the file's entries, but the state that they were to be applied to is gone.
+            raft.applied(through: file.index)
+            raft.compact(through: file.index)
+            node.log.compact(group: id, through: file.index, term: file.term)
         case .kept: node.log.compact(group: id, through: file.index, term: file.term)
         case .restarted: node.log.restart(group: id, behind: file.index, term: file.term)
         }
+        // After the log's new base: from then on no start can use the diverged files.
+        node.log.append(isDiverged: false)
+        node.restsSince = node.now.instant
+        if isDiverged { node.log(.notice, "this node has resynced and serves clients again") }
         let took = (node.now.instant - fetching.began).rawValue / 1_000_000
         node.log(
             .notice,
@@ -54,20 +80,15 @@ extension Group {
 
     private func replaceState(with machine: StateMachine) {
         let old = self.machine
-        check(committed.isEmpty || old.isSuspended, "nothing is applied to a state that is gone")
         check(machine.appliedIndex == raft.appliedIndex, "the state is the one that consensus knows of")
-        leaveSuspended()
-        abandonForInstall()
-        endSelfCheck("ERR a state file of the leader took the place of the state; try again")
+        committed.removeAll { $0.index <= machine.appliedIndex }
+        let refusal = "ERR a state file of the leader took the place of the state; try again"
+        endSelfCheck(refusal)
         files.isWanted = false
-        node.answerSave { node.replyError($0, "ERR a state file of the leader took the place of the state; try again") }
+        node.answerSave { node.replyError($0, refusal) }
         self.machine = machine
-        _ = followVersion()
-        node.timeScripts(of: machine)
-        machine.loadLibraries()
-        machine.awaitOrders(afterEach: node.options.scriptStretch)
-        if !isPlanted("installWithoutAudience") { machine.execution.deliveries.audience = (node.id, node.incarnation) }
-        machine.execution.deliveries.showsCalls = !node.monitors.isEmpty
+        resync = nil
+        node.adoptStateMachine()
         // What has changed meanwhile was not seen here.
         if !isPlanted("installStopsTracking") { machine.tellsOfChanges = old.tellsOfChanges }
         if !isPlanted("installKeepsCaches") { node.invalidateAll() }

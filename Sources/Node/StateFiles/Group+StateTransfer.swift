@@ -17,7 +17,8 @@ extension Group {
         }
         if request.count == 0 { return stateFileIsDamaged(request.fileID, says: peer) }
         let found = files.files.last { request.fileID == 0 ? $0.index >= request.index : $0.fileID == request.fileID }
-        guard let file = found, request.offset < file.byteCount else {
+        if found == nil && request.fileID == 0 { prepareStateFile(through: request.index) }
+        guard let file = found, request.offset < file.byteCount, !isDiverged else {
             // Not there (any more). The leader says what there is when it is asked again.
             return sendPiece(StateFilePiece(fileID: 0, byteCount: 0, offset: 0), .empty, to: peer, on: link)
         }
@@ -32,6 +33,13 @@ extension Group {
     }
 
     private static let servedPiecesMax = 16
+
+    /// A resyncing node needs a newer file than any here, and asks again soon.
+    private func prepareStateFile(through index: LogIndex) {
+        guard canServe, files.writing == nil else { return }
+        if machine.appliedIndex >= index { files.isWanted = true } else if raft.lastIndex < index { wantsEntry = true }
+        node.isTurnWanted = true
+    }
 
     /// Takes the bytes of a read; false when it was not for a state file.
     func stateFileRead(_ number: UInt64, _ bytes: ByteView) -> Bool {
@@ -113,7 +121,8 @@ extension Group {
     func continueFetching() {
         guard let fetching = files.fetching else { return }
         let isBeingPublished = fetching.publication != nil && fetching.readBack == nil
-        if fetching.coveredIndex ?? fetching.index <= raft.commitIndex, !isBeingPublished {
+        let isOvertaken = fetching.coveredIndex ?? fetching.index <= raft.commitIndex || raft.role == .leader
+        if isOvertaken, resync == nil, !isBeingPublished {
             // Entries came after all, and further.
             meets("fetchOvertaken")
             node.log(.info, "needs no state file any more")
@@ -216,6 +225,7 @@ extension Group {
     /// Loads the next bytes of the file that came, from this node's own disk. Nobody is served before it is done: so as fast as can be, but with
     /// heartbeats in between.
     private func load(_ file: FileReadBack, of fetching: IncomingStateFile) {
+        guard freeStateForInstall(), canInstall(through: fetching.coveredIndex ?? fetching.index) else { return }
         do throws(StorageError) {
             if try file.advance(budgetBytes: node.options.stateFiles.idleTurnBytes) == .whole {
                 return install(fetching, try file.finish().machine)
@@ -240,14 +250,16 @@ extension Group {
 
     private func fetchFailed(_ reason: String, retries: Bool) {
         guard let fetching = files.fetching else { return }
-        node.log(retries ? .info : .error, "can't use the state file of node \(fetching.from): \(reason)")
+        // A resyncing node polls until the leader has written a file.
+        let level: LogLine.Level = !retries ? .error : resync == nil ? .info : .debug
+        node.log(level, "can't use the state file of node \(fetching.from): \(reason)")
         endFetching()
         if !retries { files.fetchRetryAt = node.now.instant + node.options.stateFiles.retryDelay }
         raft.installFailed(index: fetching.index)
     }
 
     /// Gives up the file that is fetched.
-    private func endFetching() {
+    func endFetching() {
         guard let fetching = files.fetching else { return }
         files.fetching = nil
         if let writer = fetching.writer, !isPlanted("givenUpFetchStays") { files.toDiscard.append(writer.name) }

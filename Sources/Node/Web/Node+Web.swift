@@ -42,7 +42,7 @@ extension Node {
         let reason: String? =
             shutdown != nil
             ? "it is stopping"
-            : !maySpeak || group.raft.isReturning
+            : !maySpeak || group.raft.isReturning || group.resync != nil
                 ? "it is not whole yet"
                 : group.leader == nil ? "no leader is known" : isStuckWithoutRoom ? "its disk is full" : nil
         if let reason { return answer(request, HTTPResponse(.unavailable, "not ready: \(reason)\n")) }

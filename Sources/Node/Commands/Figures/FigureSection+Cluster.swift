@@ -100,8 +100,23 @@ extension FigureSection {
             .gauge("cluster_version", "by which rules the cluster works: the newest ones that all nodes know") {
                 Int($0.machine.clusterVersion.rawValue)
             },
-            .text("standing", "`whole`, or `returning` while the node lacks what it had before") {
-                $0.raft.isReturning ? "returning" : "whole"
+            .text("standing", "`whole`, or `returning` while the node resyncs after data loss or divergence") {
+                $0.raft.isReturning || $0.node.isDiverged ? "returning" : "whole"
+            },
+            .gauge("diverged", "1 while the node refuses commands because its digest differed from the majority's") {
+                $0.node.isDiverged ? 1 : 0
+            },
+            .gauge("digest_conflict", "1 while replicas report different digests and none has a majority") {
+                $0.node.group.digests.conflict == nil ? 0 : 1
+            },
+            .counter("digest_checks", "digest comparisons in which a majority agreed with this node") {
+                $0.node.group.digests.confirmedCount
+            },
+            .gauge("digest_checked_index", "the log index of the latest of them") {
+                Int($0.node.group.digests.confirmedIndex.rawValue)
+            },
+            .counter("digest_mismatches", "digests of any node that this node saw differ from the majority's") {
+                $0.node.group.digests.mismatchCount
             },
             .text("raft_role", "`leader`, `follower` or `candidate`") { Figure.text($0.raft.role) },
             .gauge("raft_term", "the term") { Int($0.raft.term.rawValue) },
@@ -186,7 +201,9 @@ extension FigureSection {
                 Figure.Row("\(peer.id)", [("open", .integer(source.node.openLink(to: peer.id) == nil ? 0 : 1))])
             }
         },
-        .text("standing_reason", "why the node is `returning`") { $0.raft.isReturning ? $0.node.standingReason : "" },
+        .text("standing_reason", "why the node is `returning`") {
+            $0.raft.isReturning ? $0.node.standingReason : $0.node.divergenceWarning ?? ""
+        },
         .rows("peer", "of each other node: up to where it is known to have the log, and whether it answers (leader only)") {
             $0.raft.peers.map {
                 Figure.Row(
