@@ -11,6 +11,10 @@ tests:
       - { series: 'coracle_peer_linked{job="coracle-well"}', values: 1x70 }
       - { series: 'coracle_storage_warning{job="coracle-ill"}', values: 1x70 }
       - { series: 'coracle_storage_warning{job="coracle-well"}', values: 0x70 }
+      - { series: 'coracle_digest_mismatches_total{job="coracle-ill"}', values: 0x40 1x29 }
+      - { series: 'coracle_digest_mismatches_total{job="coracle-well"}', values: 0x70 }
+      - { series: 'coracle_digest_conflict{job="coracle-ill"}', values: 1x70 }
+      - { series: 'coracle_digest_conflict{job="coracle-well"}', values: 0x70 }
       - { series: 'coracle_disk_free_bytes{job="coracle-ill"}', values: 1000-1x70 }
       - { series: 'coracle_disk_free_bytes{job="coracle-well"}', values: 9000-1x70 }
       - { series: 'coracle_disk_reserve_bytes{job="coracle-ill"}', values: 100x70 }
@@ -28,4 +32,4 @@ tests:
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"}) by (job)
         eval_time: 70m
-        exp_samples: [{ labels: '{job="coracle-ill"}', value: 8 }]
+        exp_samples: [{ labels: '{job="coracle-ill"}', value: 10 }]

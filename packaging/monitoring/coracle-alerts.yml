@@ -29,6 +29,20 @@ groups:
         annotations:
           summary: The node at {{ $labels.instance }} has trouble with its files, disk or clock
           description: "'storage_warning' of INFO says what it is."
+      - alert: CoracleReplicaDiverged
+        # The resync can be over between two scrapes, so the counter counts too.
+        expr: max(coracle_diverged) by (job) == 1 or max(increase(coracle_digest_mismatches_total[1h])) by (job) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A replica of the cluster {{ $labels.job }} had other data than the majority
+          description: It resyncs by itself. The log of every node names it; check that machine's RAM and disk.
+      - alert: CoracleReplicasDisagree
+        expr: max(coracle_digest_conflict) by (job) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The replicas of the cluster {{ $labels.job }} have different data, and none has a majority
+          description: "Nothing is repaired automatically. 'kvctl status' lists the digests."
       - alert: CoracleDiskFilling
         expr: predict_linear(coracle_disk_free_bytes[6h], 86400) < coracle_disk_reserve_bytes
         for: 1h
