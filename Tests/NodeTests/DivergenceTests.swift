@@ -41,6 +41,7 @@ import Testing
         #expect(cluster.ask("SET other 1", machine) == "+OK\r\n")
         let info = cluster.ask("INFO", machine, milliseconds: 100)
         #expect(info.contains("diverged:0\r\n") && info.contains("storage_warning:\r\n"))
+        try run(cluster) { cluster.machines.allSatisfy { $0.node?.machine.appliedIndex == machine.node?.machine.appliedIndex } }
         #expect(cluster.machines.allSatisfy { $0.node?.machine.digest() == machine.node?.machine.digest() })
     }
 

@@ -32,7 +32,8 @@ extension Simulation {
     private static let strayKey: StaticString = "stray"
     private static let strayDatabase: Int = 15
 
-    func isCorrupted(_ node: Node) -> Bool { node.machine.keyCount(Simulation.strayDatabase) > 0 }
+    func isCorrupted(_ state: StateMachine) -> Bool { state.keyCount(Simulation.strayDatabase) > 0 }
+    func isCorrupted(_ node: Node) -> Bool { isCorrupted(node.machine) }
 
     /// Corrupts one replica, when all are up and correct.
     func corruptReplica() {

@@ -37,6 +37,7 @@ extension Simulation {
         if let known = membership.applied[state.appliedIndex], known.newestID != NodeID(0), known != header.configuration {
             throw Violation(.vote, "node \(machine.id) has a state file with other members than entry \(state.appliedIndex) had")
         }
+        if isCorrupted(state) { return }
         let digest = state.digest()
         try digests.applied(machine.id, through: state.appliedIndex, digest: digest.high ^ digest.low)
         statistics.forms.formUnion(FormSurvey(state).forms)
