@@ -14,6 +14,8 @@ package struct StoppedNode {
     /// The node lost data and had not finished resyncing, so it does not count towards a quorum.
     package private(set) var isResyncing: Bool = false
 
+    /// The node's state differed from the majority's. Its log is still valid, but its state files are not.
+    private var isDiverged: Bool = false
     private var source: any RecoverySource
     private var progress: (Int, Int) -> Void
     private var baseTerm: Term = .zero
@@ -34,7 +36,7 @@ package struct StoppedNode {
         var survey = Survey(node: self)
         let log = try WriteAheadLog.recover(from: source, identity: identity, options: LogOptions(), visitor: &survey).log
         self = survey.node
-        isResyncing = log.isReturning
+        (isResyncing, isDiverged) = (log.isReturning, log.isDiverged)
         let names = try source.list()
         for name in names where StateFileFormat.stateFile(name)?.group == .first {
             if let header = try header(of: name) { stateFiles.append(header) }
@@ -110,7 +112,8 @@ package struct StoppedNode {
 
     /// The earliest state that the files can rebuild, and its time; nil if they can rebuild none.
     var earliestState: (index: LogIndex, time: WallTime?)? {
-        baseIndex == .zero ? (.zero, nil) : stateFiles.first { $0.index >= baseIndex }.map { ($0.index, $0.time) }
+        if isDiverged { return nil }
+        return baseIndex == .zero ? (.zero, nil) : stateFiles.first { $0.index >= baseIndex }.map { ($0.index, $0.time) }
     }
 
     /// The newest intact state at or before `index` from which the log continues; nil if the files do not reach back that far.
