@@ -82,6 +82,10 @@ struct FrameFuzz: FuzzTarget {
         case .clientAddress:
             guard let address = ClientAddress(text: frame.payload.text) else { return nil }
             return ClientAddress(text: address.text) == address ? nil : "a client address is written as another one"
+        case .keyUsage:
+            let execution: Execution = StateMachine(seed: 1).execution
+            _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
+            return nil
         case .refusal, .presence, .message, .removal, .pulse, .challenge, .proof:
             return nil
         }

@@ -19,6 +19,11 @@ package final class ByteBuffer {
         @usableFromInline var tail = 0
         /// Bytes consumed so far.
         @usableFromInline var passed = 0
+        /// While growth is limited: how many readable bytes there were before, and how many may be added.
+        @usableFromInline var limitStart: Int = 0
+        @usableFromInline var limit: Int = .max
+        /// More was appended than the limit allows, and bytes were dropped.
+        @usableFromInline var hasOverflowed: Bool = false
         /// Alignment of the allocation in bytes (4096 for direct disk I/O).
         @usableFromInline let alignment: Int
 
@@ -31,6 +36,12 @@ package final class ByteBuffer {
         /// Makes room for `count` more bytes at the end.
         @inline(never) @usableFromInline
         mutating func grow(_ count: Int) {
+            // The slack covers what writers reserve beyond their need, so that overflowing does not depend on the capacity.
+            if tail - head - limitStart + count - ByteBuffer.limitSlack > limit {
+                hasOverflowed = true
+                tail = head + limitStart
+                if capacity - tail >= count { return }
+            }
             let used = tail - head
             // Moving to the front is enough when at least half of the buffer is consumed.
             if head > 0, capacity - used >= count, used <= capacity / 2 {
@@ -38,6 +49,7 @@ package final class ByteBuffer {
             } else {
                 var larger = capacity * 2
                 while larger - used < count { larger *= 2 }
+                if limit < larger { larger = min(larger, max(used + count, limitStart + limit + ByteBuffer.limitSlack)) }
                 let fresh = UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: alignment)
                 fresh.copyMemory(from: storage + head, byteCount: used)
                 storage.deallocate()

@@ -108,6 +108,16 @@ static inline long long coracle_raise_descriptor_limit(long long wanted) {
     return limit.rlim_cur == RLIM_INFINITY ? (long long)1 << 40 : (long long)limit.rlim_cur;
 }
 
+static inline long long coracle_soft_limit(int resource) {
+    struct rlimit limit;
+    if (getrlimit(resource, &limit) != 0 || limit.rlim_cur >= (rlim_t)1 << 60) return -1;
+    return (long long)limit.rlim_cur;
+}
+
+/// The soft limits on the address space and on the data segment, in bytes; -1 for none.
+static inline long long coracle_address_space_limit(void) { return coracle_soft_limit(RLIMIT_AS); }
+static inline long long coracle_data_limit(void) { return coracle_soft_limit(RLIMIT_DATA); }
+
 // Kernel AIO (io_submit(2)): a direct write that the caller does not wait for. Where it does not exist, or a filter forbids it,
 // the setup fails and nothing else is called.
 

@@ -114,7 +114,9 @@ extension Execution {
     /// next cursor.
     func replyScan(_ step: (ReplyWriter) -> (written: Int, cursor: UInt64)) {
         let elements = ByteBuffer(capacity: 512)
+        elements.limitGrowth(to: budget.workBytes)
         let (written, cursor) = step(ReplyWriter(elements, version: reply.version, discards: reply.discards))
+        if !fits(elements) { return }
         reply.array(2)
         reply.bulk(text: String(cursor))
         reply.array(written)

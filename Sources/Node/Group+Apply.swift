@@ -109,6 +109,8 @@ extension Group {
         if let tracking = connection.tracking, case .command(let command) = machine.resolution {
             node.noteKeysRead(tracking, connection, command, machine.arguments)
         }
+        // A write replies with no more than it removes, and that must not be lost.
+        if !machine.isPlainWrite { node.limitReply(connection) }
         if case .transaction = item.kind {
             node.beginOwnTransaction(connection, item.number, discards: writer.discards)
             machine.execute(reply: writer, host: node)
@@ -122,6 +124,7 @@ extension Group {
     /// A command of this node's client was carried out, whose reply stands in the output from `before` on.
     func finishOwn(_ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from before: Int) {
         let (node, machine): (Node, StateMachine) = (node, machine)
+        node.finishReply(connection, from: before, wasExecuted: true)
         if case .transaction = item.kind {
             node.endOwnTransaction()
         } else if let tracking = connection.tracking, case .command(let command) = machine.resolution {

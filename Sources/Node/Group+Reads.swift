@@ -109,6 +109,7 @@ extension Group {
         let before = connection.output.count
         if let tracking = connection.tracking { node.noteKeysRead(tracking, connection, command, node.readArguments) }
         machine.execution.notesUse = !connection.isNoTouch
+        node.limitReply(connection)
         machine.read(
             command, arguments: node.readArguments, database: database,
             readTime: isPlanted("ownClock") ? node.now.wall : batch.wall, random: node.random.next(),
@@ -122,6 +123,7 @@ extension Group {
     /// The read in `readArguments` was carried out, whose reply stands in the output from `before` on.
     func finishRead(_ connection: ClientConnection, _ command: Command, database: Int, since: Instant, from before: Int) {
         let (node, machine): (Node, StateMachine) = (node, machine)
+        node.finishReply(connection, from: before, wasExecuted: false)
         if let tracking = connection.tracking {
             node.noteKeysOfScript(tracking, connection, command, node.readArguments, from: 0)
         }

@@ -27,6 +27,7 @@ struct SuspendedRead {
 extension Group {
     /// The command of a client was suspended. Its reply goes on when the script is over; others may write to the connection until then.
     func suspend(_ connection: ClientConnection, discards: Bool, from start: Int) {
+        connection.output.suspendLimit()
         let reply = connection.output.view.dropFirst(start).array
         connection.output.truncate(to: start)
         suspendedCommand = SuspendedCommand(connection: connection, discards: discards, reply: reply, start: start)
@@ -50,6 +51,7 @@ extension Group {
         machine.goOn(payload: payload) {
             let place = own.connection.output.count
             own.connection.output.append(own.reply)
+            node.limitReply(own.connection)
             node.ownTransaction?.replyStart += place - own.start
             start = place
         }
@@ -75,6 +77,7 @@ extension Group {
     /// The read in `readArguments` was suspended.
     func suspendRead(_ connection: ClientConnection, _ command: Command, database: Int, of batch: ReadQueue.Batch) {
         let words = (0..<node.readArguments.count).map { node.readArguments[$0].array }
+        connection.output.suspendLimit()
         suspendedRead = SuspendedRead(
             connection: connection, command: command, words: words, database: database, since: batch.since, wall: batch.wall)
         node.isTurnWanted = true
@@ -86,7 +89,10 @@ extension Group {
         let machine = machine
         var start = 0
         machine.execution.notesUse = !read.connection.isNoTouch
-        machine.goOnReading { start = read.connection.output.count }
+        machine.goOnReading {
+            start = read.connection.output.count
+            node.limitReply(read.connection)
+        }
         machine.execution.notesUse = true
         if !machine.isSuspended { endReading(read, from: start) }
     }

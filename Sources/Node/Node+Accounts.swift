@@ -11,6 +11,10 @@ extension Node {
         let hasOwnRun = group.machine.lastApplied(of: id)?.incarnation == incarnation
         let cacheBytesMax = raft.role == .leader ? raft.options.cacheBytesMax : raft.options.spareCacheBytesMax
         let held: [(Bool, String)] = [
+            (
+                group.machine.dataBytes > group.machine.execution.memory.limit && raft.role == .leader
+                    && EvictionPool.evictableCount(in: group.machine.execution) > 0, "data over maxmemory that it could evict"
+            ),
             (!log.isIdle, "writes of its log"),
             (!group.proposals.isEmpty || group.proposals.bytes != 0 || group.largeCommand != nil, "commands on their way"),
             (!group.waitingBatches.isEmpty || !group.committed.isEmpty, "batches or entries that wait"),

@@ -45,6 +45,7 @@ extension Node {
 
     func clientClosed(_ connection: ConnectionID) {
         guard let closed = clients.removeValue(forKey: connection.rawValue) else { return }
+        memory.noteUnsent(nil, of: connection)
         stopMonitoring(closed)
         stopTracking(closed)
         endBlocked(closed)
@@ -116,14 +117,24 @@ extension Node {
             connection.isReadingPaused = isPaused
             effects.reading.append((connection.id, enabled: !isPaused))
         }
-        if endsByItself || connection.input.count <= options.limits.clientInputBytesMax { return }
+        // The input itself has lowered `clientBytesMax` by a quarter of its size.
+        let bytesMax: Int = min(options.limits.clientInputBytesMax, memory.clientBytesMax + connection.input.count / 3)
+        if endsByItself || connection.input.count <= bytesMax { return }
+        if bytesMax < options.limits.clientInputBytesMax && connection.isIdle && !connection.isBehind {
+            replyError(
+                connection,
+                "OOM the command is larger than the \(MemoryBudget.text(bytesMax)) of memory that node \(id) can spare for it; "
+                    + "it was not executed")
+            connection.input.removeAll(keeping: 16)
+            return closeAfterOutput(connection)
+        }
         let reason =
             connection.isBehind
             ? "and it does not read its replies"
             : connection.isBlocked ? "behind a command that waits for data" : "and hold no whole command"
         log(
             .warning,
-            "closed client \(connection.address): \(connection.input.count) bytes of input are over the limit of \(options.limits.clientInputBytesMax), \(reason)"
+            "closed client \(connection.address): \(connection.input.count) bytes of input are over the limit of \(bytesMax), \(reason)"
         )
         connection.isClosing = true
         effects.closeClients.append((connection.id, afterOutput: false))
@@ -308,6 +319,12 @@ extension Node {
         if arguments.byteCountBound > options.limits.wholeBytesMax, arguments.byteCount > options.limits.wholeBytesMax,
             !arguments.areCopied
         {
+            if let error = refusal(ofLargeCommand: arguments.byteCount) {
+                if !connection.isIdle { return .mustWait }
+                beginReply(connection)
+                replyError(connection, error)
+                return .taken
+            }
             // One at a time: the state machine puts together one for each node.
             if group.largeCommand != nil { return .noRoom }
             noteWrite(connection, command)
@@ -353,7 +370,7 @@ extension Node {
     }
 
     /// Without a leader for a while, commands are refused at the door: they are certainly not executed.
-    var isRefusingCommands: Bool {
+    package var isRefusingCommands: Bool {
         if isStuckWithoutRoom || group.isDiverged { return true }
         guard let since = group.leaderlessSince else { return false }
         return now.instant - since > options.noLeaderGrace

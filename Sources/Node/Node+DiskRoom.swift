@@ -214,9 +214,7 @@ extension Node {
             (command, words) = (inner, readArguments)
         }
         // Workers that drain a queue make room.
-        if command.categories.contains(.list), ["lmove", "blmove", "rpoplpush", "brpoplpush"].contains(command.fullName) {
-            return false
-        }
+        if command.movesElement { return false }
         return command.flags.contains(.denyOOM)
             || command.categories.contains(.scripting) && group.machine.scriptMayGrow(command, words)
     }

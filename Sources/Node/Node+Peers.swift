@@ -361,6 +361,7 @@ extension Node {
             takePresence(frame.payload, from: peer, on: link)
         case .proposals where frame.group == group.id:
             group.takeProposals(frame.payload, from: peer, on: link)
+        case .keyUsage where frame.group == group.id: takeReads(frame.payload, from: peer, on: link)
         case .clientAddress: takeClientAddress(frame.payload, from: peer)
         case .message where frame.group == group.id: takeVolatileMessage(frame.payload, from: peer, on: link)
         case .snapshot where frame.group == group.id:

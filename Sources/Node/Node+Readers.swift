@@ -33,6 +33,7 @@ extension Node {
     /// More replies wait for the client than the node works ahead by.
     func fallBehind(_ connection: ClientConnection) {
         connection.isBehind = true
+        memory.noteUnsent(connection.output.count, of: connection.id)
         awaitedOutput.append(connection.id)
         regulateReading(connection)
     }
@@ -49,6 +50,7 @@ extension Node {
         }
         if !connection.isBehind { return }
         connection.isBehind = false
+        memory.noteUnsent(nil, of: id)
         servePostponed(connection)
         regulateReading(connection)
         if connection.output.isEmpty && connection.output.capacity > Node.outputBytesKept { connection.output.removeAll() }

@@ -29,6 +29,7 @@ extension Node {
             tellReached()
             if !access.hasBegun { beginAccess() }
             wakeLogins()
+            governMemory()
             var rounds = 0
             repeat {
                 rounds += 1
@@ -49,6 +50,7 @@ extension Node {
             continueShutdown()
             freeDroppedAtRest()
             tellCopies()
+            reportReads()
         }
         if caches.clientCount > 0 {
             endCachesWithoutLeader()

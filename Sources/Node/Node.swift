@@ -163,6 +163,7 @@ package final class Node {
     var shutdown: ShutdownState?
     /// Since when another node reaches more of the others than this one, which leads (`Node+Reach`).
     var betterPlacedSince: Instant?
+    @exclusivity(unchecked) var memory: NodeMemory = NodeMemory()
     /// Room on the disk (`Node+DiskRoom`), and what clients are refused for lack of it on too many nodes.
     var room = DiskRoom()
     var refusedForRoom = RoomRefusal.nothing
@@ -295,6 +296,7 @@ package final class Node {
         case .diskRefused(let number, let reason):
             if !segmentRefused(number, reason) { group.diskRefused(number, reason) }
         case .diskRoom(let free, let fileSystem): noteRoom(free: free, fileSystem: fileSystem)
+        case .memory(let sample): noteMemory(sample)
         case .diskRead(let number, let bytes): diskRead(number, bytes)
         case .asked(let request, let path): asked(request, path)
         case .usersFile(let connection, let outcome): usersFileDone(connection, outcome)

@@ -52,6 +52,8 @@ package enum NodeEvent {
     case diskRefused(number: UInt64, reason: String)
     /// What the disk has left in bytes, and which file system it is, over all machines. A driver says it a few times a second, when there is a turn.
     case diskRoom(free: UInt64, fileSystem: UInt64)
+    /// How much memory the process has and can get. A driver reports it a few times a second.
+    case memory(MemorySample)
     /// The bytes of a `read` operation.
     case diskRead(number: UInt64, ByteView)
     /// Somebody asks for a path with HTTP. `NodeEffects.answers` has the answer, at once or a little later.

@@ -23,8 +23,8 @@ struct OutputLimits {
             guard let place = classes.firstIndex(of: name) else {
                 return "Invalid client class specified in buffer limit configuration."
             }
-            guard let hard = ServerConfiguration.memory(words[start + 1]),
-                let soft = ServerConfiguration.memory(words[start + 2]),
+            guard let hard = parseMemorySize(words[start + 1]),
+                let soft = parseMemorySize(words[start + 2]),
                 let seconds = Int32(words[start + 3]), seconds >= 0
             else { return "Error in hard, soft or soft_seconds setting in buffer limit configuration." }
             values.replaceSubrange(place * 4..<place * 4 + 4, with: [name, String(hard), String(soft), String(seconds)])

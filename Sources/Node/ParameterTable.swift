@@ -1,3 +1,5 @@
+import Database
+
 /// The parameters of Redis 7.2 that clients and test suites read or set, with Redis's defaults unless another value is the
 /// truth here.
 enum ParameterTable {
@@ -71,11 +73,13 @@ enum ParameterTable {
 
     private static var memory: [Parameter] {
         [
-            parameter("maxmemory", .memory(0...0), "0"),
-            parameter("maxmemory-policy", .choice(["noeviction"]), "noeviction"),
-            parameter("maxmemory-samples", anyCount, "5"),
-            parameter("lfu-log-factor", anyCount, "10"),
-            parameter("lfu-decay-time", anyCount, "1"),
+            parameter("maxmemory", .memory(0...Int64.max), "0", replicated: true),
+            parameter(
+                "maxmemory-policy", .choice(EvictionPolicy.allCases.map(\.name.description)), "noeviction", replicated: true),
+            parameter("maxmemory-samples", anyCount, "5", replicated: true),
+            parameter("lfu-log-factor", anyCount, "10", replicated: true),
+            parameter("lfu-decay-time", anyCount, "1", replicated: true),
+            parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
             parameter("active-expire-effort", .integer(1...10), "1"),
             parameter("activedefrag", .choice(["no"]), "no"),
             parameter("lazyfree-lazy-eviction", .boolean, "no"),

@@ -24,6 +24,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case removal = 9
     /// "I am at work on a script" (`Node+Pulses`). From version 3 of a cluster on.
     case pulse = 10
+    /// Keys that the sender's clients have read (`KeyUsage`). From version 4 of a cluster on.
+    case keyUsage = 11
     /// "Send me a piece of a state file" (`StateFileRequest`).
     case stateFileRequest = 16
     /// A piece of a state file (`StateFilePiece`).
@@ -37,7 +39,8 @@ package enum PeerFrameType: UInt8, Sendable {
     var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .challenge, .proof: false
+        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .keyUsage, .challenge, .proof:
+            false
         }
     }
 }

@@ -107,10 +107,10 @@ struct ServerConfiguration {
             if range.contains(number) { return nil }
             return "argument must be between \(range.lowerBound) and \(range.upperBound) inclusive"
         case .memory(let range):
-            guard let bytes = ServerConfiguration.memory(value) else { return "argument must be a memory value" }
+            guard let bytes = parseMemorySize(value) else { return "argument must be a memory value" }
             normalized = String(bytes)
             if range.contains(bytes) { return nil }
-            if range == 0...0 { return "only 0 is possible: there is no such limit here, and nothing is evicted" }
+            if range == 0...0 { return "only 0 is possible: this limit is not supported" }
             return "argument must be between \(range.lowerBound) and \(range.upperBound) inclusive"
         }
     }
@@ -137,20 +137,5 @@ struct ServerConfiguration {
         case "latency-tracking": tracksLatency = value == "yes"
         default: break
         }
-    }
-
-    /// Bytes of "1k" (1000), "1kb" (1024), "5mb", "1gb" and so on; nil for anything else.
-    static func memory(_ text: String) -> Int64? {
-        let text = text.lowercased()
-        let units: [(String, Int64)] = [
-            ("kb", 1 << 10), ("mb", 1 << 20), ("gb", 1 << 30), ("k", 1000), ("m", 1_000_000), ("g", 1_000_000_000), ("b", 1),
-            ("", 1),
-        ]
-        for (suffix, factor) in units where text.hasSuffix(suffix) {
-            guard let number = Int64(text.dropLast(suffix.count)), number >= 0 else { return nil }
-            let (bytes, overflow) = number.multipliedReportingOverflow(by: factor)
-            return overflow ? nil : bytes
-        }
-        return nil
     }
 }

@@ -30,7 +30,7 @@ extension ReplyWriter {
     ///   - count: elements, or pairs of a map.
     package func end(_ begun: DeferredLength, count: Int) {
         check(count >= 0, "an aggregate has no negative length")
-        if discards { return }
+        if discards || !buffer.admits(0) { return }
         let body = buffer.count - begun.offset
         check(body >= 0, "an aggregate ends behind its beginning")
         // The header is written behind the body first, which gives its size; then both change places.
@@ -54,7 +54,7 @@ extension ReplyWriter {
 
     /// Takes back everything since `begun`: the command failed after it had begun to answer.
     package func withdraw(_ begun: DeferredLength) {
-        if discards { return }
+        if discards || !buffer.admits(0) { return }
         buffer.truncate(to: begun.offset)
     }
 }

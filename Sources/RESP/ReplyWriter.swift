@@ -85,6 +85,7 @@ package struct ReplyWriter {
 
     @inline(never)
     private func longBulk(_ bytes: ByteView) {
+        if !buffer.admits(bytes.count) { return }
         let room = buffer.reserve(bytes.count + 26)
         let start = header(room, 0, UInt8(ascii: "$"), UInt64(bytes.count))
         copy(bytes, to: room, at: start)
@@ -116,7 +117,7 @@ package struct ReplyWriter {
     package func verbatim(_ text: ByteView, format: StaticString = "txt") {
         if version == .two { return bulk(text) }
         check(format.utf8CodeUnitCount == 3, "a verbatim string's format has three letters")
-        if discards { return }
+        if discards || !buffer.admits(text.count) { return }
         let room = buffer.reserve(text.count + 32)
         let start = header(room, 0, UInt8(ascii: "="), UInt64(text.count + 4))
         copy(ByteView(format), to: room, at: start)
@@ -220,7 +221,7 @@ package struct ReplyWriter {
 
     /// Bytes that already are whole replies in the connection's version.
     package func preformatted(_ replies: ByteView) {
-        if discards { return }
+        if discards || !buffer.admits(replies.count) { return }
         buffer.append(replies)
     }
 
@@ -236,7 +237,7 @@ package struct ReplyWriter {
 
     /// A marker, a text with its line ends made blank, a line end.
     private func line(_ marker: UInt8, _ text: ByteView) {
-        if discards { return }
+        if discards || !buffer.admits(text.count) { return }
         let room = buffer.reserve(text.count + 3)
         room.storeBytes(of: marker, toByteOffset: 0, as: UInt8.self)
         copy(text, to: room, at: 1)

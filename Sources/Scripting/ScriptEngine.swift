@@ -107,7 +107,7 @@ final class ScriptEngine {
         forget(hash)
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         var header = ScriptHeader()
-        if let objection = ScriptHeader.read(source, into: &header) {
+        if let objection = ScriptHeader.read(source, into: &header, at: execution.clusterVersion) {
             reply.error(text: objection)
             return nil
         }
@@ -159,6 +159,7 @@ final class ScriptEngine {
     /// Runs a script whose arguments are the command's from index 3 on, the keys first.
     func run(_ script: Script, keys: Int, isReadOnly: Bool) {
         let execution = host.execution
+        if !execution.admitsScript(declaring: script.header.byteCount == 0 ? nil : script.header.flags) { return }
         begin(label: script.digits, isReadOnly: isReadOnly || script.header.flags.contains(.noWrites), globals: nil, execution)
         guard let (keys, arguments) = tables(keys, execution) else { return }
         engine.set(variables[0], keys)
@@ -170,6 +171,7 @@ final class ScriptEngine {
     /// Calls a function with the keys and the other arguments.
     func run(_ function: ScriptFunction, keys: Int, isReadOnly: Bool) {
         let execution = host.execution
+        if !execution.admitsScript(declaring: function.flags) { return }
         begin(
             label: function.name, isReadOnly: isReadOnly || function.flags.contains(.noWrites), globals: functionGlobals,
             execution)
@@ -190,7 +192,8 @@ final class ScriptEngine {
         database = execution.database
         var limits = execution.clusterVersion >= .third ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         limits.instructionsMax = execution.scriptLimits.instructions
-        limits.bytesMax = execution.scriptLimits.bytes
+        limits.bytesMax = execution.scriptBytesMax
+        if limits.bytesMax < execution.scriptLimits.bytes { limits.stringBytesMax = min(limits.stringBytesMax, limits.bytesMax) }
         limits.boundsTableWork = execution.clusterVersion >= .fourth
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)

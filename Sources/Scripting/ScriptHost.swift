@@ -166,6 +166,8 @@ final class ScriptHost {
             } else if !call.appendBytes(index, to: words) {
                 return "ERR Lua redis lib command arguments must be strings or integers"
             }
+            // Every argument may be the same long string.
+            if words.count > execution.budget.workBytes { throw .limit(.memory) }
             arguments.append(offset: start, count: words.count - start)
         }
         arguments.rebase(words.view)
@@ -227,11 +229,18 @@ final class ScriptHost {
     private func carryOut(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && isRefusedToReaders(command) { return ScriptHost.onlyReads }
+        if !execution.admits(command, arguments.views, inScriptThatWrote: hasWritten, writers.two) { return nil }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
         let work = works[command.index]
         execution.scriptMeter.work = work == .none ? 0 : work.before(command, arguments, execution)
+        reply.limitGrowth(to: execution.budget.workBytes)
         execution.call(command, arguments.views, reply: version == .two ? writers.two : writers.three)
+        if reply.endLimit() {
+            reply.removeAll()
+            let isWrite: Bool = command.flags.contains(.write)
+            writers.two.error(text: Execution.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
+        }
         commandCost = 120
         if !command.flags.contains(.fast) || reply.count > 256 { count(work, of: command, execution) }
         execution.deliveries.called(

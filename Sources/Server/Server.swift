@@ -76,6 +76,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private var nextProcessUpdate: Instant
     /// When the node is told next what room the disk has.
     private var nextRoomUpdate: Instant
+    private let memoryLimits: MemoryLimits
 
     /// A server that does not listen yet.
     ///
@@ -99,6 +100,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         now = SystemClock.now()
         nextProcessUpdate = now.instant
         nextRoomUpdate = now.instant
+        memoryLimits = MemoryLimits(override: options.memoryLimitBytes)
         handler.beginPulses = { [unowned self] in beginPulses($0) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
@@ -246,6 +248,14 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         } catch { logger.log(.warning, "SIGHUP: the log goes on where it was: \(error)") }
     }
 
+    private func reportMemory() {
+        guard let measured = memoryLimits.measure() else { return }
+        var sample = MemorySample()
+        (sample.residentBytes, sample.pool) = (measured.residentBytes, measured.pool)
+        (sample.privateFreeBytes, sample.sharedFreeBytes) = (measured.privateFreeBytes, measured.sharedFreeBytes)
+        deliver(.memory(sample))
+    }
+
     /// Ends what is overdue: clients that do not take their last output, dials that wait for a name, a shutdown that hangs.
     private func expire() {
         if now.instant >= nextProcessUpdate {
@@ -259,6 +269,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
         if now.instant >= nextRoomUpdate {
             if let room = disk.room { deliver(.diskRoom(free: room.free, fileSystem: room.fileSystem)) }
+            reportMemory()
             nextRoomUpdate = now.instant + .milliseconds(250)
         }
         if now.instant >= shutdownDeadline { end = .shutdownTimedOut }
@@ -291,6 +302,8 @@ package enum ServerEnd: Error, Equatable {
 package struct ServerOptions: Sendable {
     /// Client connections at most.
     package var clientsMax = 10_000
+    /// A limit on the resident size in the place of those that the system sets.
+    package var memoryLimitBytes: Int?
     /// Connections on the peer port at most. A cluster needs one or two per peer; the rest is room for restarts.
     package var peersMax = 64
     /// Connections of HTTP at most. Each is for one request.

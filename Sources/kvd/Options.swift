@@ -166,6 +166,15 @@ extension Options {
         "max-clients", default: 10_000, placeholder: "n", help: "Client connections at most.",
         problem: { $0 >= 1 && $0 <= 1_000_000 ? nil : "a number from 1 to 1000000" })
 
+    private static let memoryLimit = Option<String>(
+        "memory-limit", default: "auto", placeholder: "size",
+        help:
+            "Memory that this process may use, such as 512mb or 4gb. With 'auto' the node derives it from its cgroup, its resource "
+            + "limits and the available RAM. Writes are refused when a quorum of the nodes has used 80 % of it.",
+        problem: {
+            $0 == "auto" || (32 << 20...1 << 50).contains(parseMemorySize($0) ?? 0) ? nil : "auto, or a size of at least 32mb"
+        })
+
     /// The command line of `kvd`. Its action checks what no single value shows.
     static let command = ToolCommand<@Sendable (Values) -> Result<Options, Problem>>(
         "kvd", abstract: "A node of a Coracle cluster: a replicated key-value store that speaks the Redis protocol.",
@@ -179,7 +188,7 @@ extension Options {
         declares: [
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
-            directIO, clientsMax,
+            directIO, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
         ] + SecurityFlags.all,
         action: { Options.checked($0) })
@@ -228,6 +237,7 @@ extension Options {
         addresses[id] = nil
         options.server.peers = addresses
         options.server.clientsMax = values[clientsMax]
+        options.server.memoryLimitBytes = parseMemorySize(values[memoryLimit]).map(Int.init)
         return .success(options)
     }
 }

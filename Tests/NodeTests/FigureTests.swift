@@ -107,8 +107,13 @@ import Testing
         maxmemory:0
         maxmemory_human:0B
         maxmemory_policy:noeviction
+        node_memory_limit_bytes:0
+        node_memory_used_bytes:0
+        writes_refused_for_memory:0
+        memory_warning:
         mem_fragmentation_ratio:0.0
         mem_fragmentation_bytes:-0
+        mem_not_counted_for_evict:0
         mem_allocator:libc
         active_defrag_running:0
         lazyfree_pending_objects:0
@@ -154,6 +159,7 @@ import Testing
         expired_keys:0
         expired_subkeys:0
         evicted_keys:0
+        oom_refusals:0
         evicted_clients:0
         total_eviction_exceeded_time:0
         current_eviction_exceeded_time:0

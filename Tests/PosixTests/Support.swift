@@ -63,7 +63,7 @@ final class EchoHandler: TurnHandler {
             events.append("input ended \(connection.rawValue)")
             if closesHalfClosed { effects.closeClients.append((connection, afterOutput: true)) }
         case .clientOutputLeft(let connection): events.append("output left \(connection.rawValue)")
-        case .clientAcknowledged: break
+        case .clientAcknowledged, .memory: break
         case .clientOutputLost(let connection): events.append("output lost \(connection.rawValue)")
         case .clientClosed(let connection):
             clientOutputs[connection.rawValue] = nil

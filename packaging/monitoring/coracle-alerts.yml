@@ -49,6 +49,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The disk of the node at {{ $labels.instance }} is full within a day
+      - alert: CoracleMemoryLow
+        expr: coracle_node_memory_used_bytes > 0.65 * (coracle_node_memory_limit_bytes > 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The node at {{ $labels.instance }} uses more than 65 % of its memory limit
+          description: Writes are refused when a quorum of the nodes reaches 80 %. Delete data or add memory.
+      - alert: CoracleOutOfMemory
+        expr: coracle_writes_refused_for_memory == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster of {{ $labels.instance }} refuses writes with OOM
+          description: "'memory_warning' of INFO names the limit."
       - alert: CoracleBehind
         expr: max(coracle_raft_commit_index) by (job) - on (job) group_right coracle_raft_applied_index > 100000
         for: 5m

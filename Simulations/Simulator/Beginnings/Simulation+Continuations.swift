@@ -129,6 +129,8 @@ extension Simulation {
         next.scriptStretch = options.scriptStretch
         next.clientCount = 3
         next.generatorCount = 1
+        // Its workers need their keys, and the state's other checkers expect no refusals.
+        next.evictionPolicies = []
         next.takesSnapshots = false
         next.continuesFromCuts = false
         return next

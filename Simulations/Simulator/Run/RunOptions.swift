@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import DistributedSnapshot
 import Node
 import Storage
@@ -144,6 +145,8 @@ package struct RunOptions: Sendable {
     package var disksRot: Bool
     /// One state file or part of a snapshot in so many is not what was written, from the first moment; 0 for none.
     package var filesLostOneIn: UInt64 = 0
+    /// The policies that clients set along with `maxmemory`; empty in a run without memory limits.
+    var evictionPolicies: [EvictionPolicy] = []
     /// Members come and go.
     package var changesMembers = false
     /// Nodes are upgraded one by one, and sometimes once back, to a release that knows a newer version of the cluster.
@@ -290,6 +293,7 @@ package struct RunOptions: Sendable {
         mixesReleases = planted == nil && joining.chance(1, in: 4)
         if planted == nil, isHarsh { drawHarshness(keepsDuration: duration != nil) }
         if planted == nil, isHarsh { drawDigestChecks() }
+        if planted == nil, isHarsh, !crowd { drawMemoryLimits() }
     }
 
     /// Clients that stream, and faults that coincide.

@@ -277,6 +277,7 @@ extension Simulation {
             savesAsked += 1
             send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, client, buffer)
         }
+        for words in cacheCommands(client) { send(words, .any, client, buffer) }
         let isTransaction = options.wrapsDrawn && client.random.chance(1, in: 4)
         if isTransaction { send("MULTI", .queued, client, buffer) }
         let count = 1 + client.random.index(below: options.pipelineMax)

@@ -265,6 +265,7 @@ extension Simulation {
         let disk = machine.disk
         let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
         node.handle(.diskRoom(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
+        reportMemory(machine, node, now)
     }
 
     private func take(_ input: Machine.Input, _ machine: Machine, _ node: Node, _ now: Now) throws(Violation) {

@@ -250,13 +250,13 @@ extension Simulation {
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }
     }
 
-    /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, messages passed this node by,
-    /// or its user is gone.
+    /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, messages passed this node by
+    /// or the node is out of service, or its user is gone.
     private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
         if case .client(let index) = link.ends[0], case .juggler = clients[index].role { return !clients[index].waiting.isEmpty }
         return switch link.use {
         case .waits: !link.asked.isEmpty
-        case .listens: machine.node.map { $0.stateFilesInstalled > 0 } ?? false
+        case .listens: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
         case .any: link.passes.contains { passes[$0].mayBeDeleted || !link.isAccepted }
         }
     }

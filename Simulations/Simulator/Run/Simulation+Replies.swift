@@ -141,7 +141,7 @@ extension Simulation {
     /// Whether a command, or a whole transaction, was certainly not carried out.
     func isRefusal(_ reply: Reply) -> Bool {
         guard reply.isError else { return false }
-        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "]
+        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
         // Nothing else is wrong with what clients queue.
         if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
         return reasons.contains { reply.isError($0) || reply.isError("EXECABORT Transaction discarded because of: \($0)") }

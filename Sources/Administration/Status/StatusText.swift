@@ -21,7 +21,9 @@ package enum StatusText {
             }
             if !node.reason.isEmpty { text += Colour.faint.paint("      \(printable(node.reason))") + "\n" }
             if let warning = node.text("warning") { text += Colour.red.paint("      \(printable(warning))") + "\n" }
-            if let warning = node.text("access-warning") { text += Colour.yellow.paint("      \(printable(warning))") + "\n" }
+            for warning in ["memory-warning", "access-warning"].compactMap({ node.text($0) }) {
+                text += Colour.yellow.paint("      \(printable(warning))") + "\n"
+            }
         }
         return text
     }

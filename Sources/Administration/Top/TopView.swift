@@ -33,7 +33,8 @@ package struct TopView {
         let header = ["NODE", "ROLE", "CMD/S", "MEAN", "ERR/S", "CPU", "LAG", "CLIENTS", "KEYS", "DATA"]
         add(TextTable(header, status.nodes.map(row)), status.nodes.map { $0.state != .running ? .red : $0.leads ? .green : nil })
         for node in status.nodes {
-            for remark in [node.reason, node.text("warning") ?? "", node.text("access-warning") ?? ""] where !remark.isEmpty {
+            for remark in [node.reason] + ["warning", "memory-warning", "access-warning"].compactMap({ node.text($0) })
+            where !remark.isEmpty {
                 lines.append(Line(text: "node \(node.id): \(printable(remark))", colour: .yellow))
             }
         }
@@ -72,7 +73,7 @@ package struct TopView {
             var all = [("id", "\(node.id)"), ("state", JSON.string(node.state.rawValue))] + fields(rates[node.id]?.total)
             all.append(("cores", number(rates[node.id]?.processor)))
             all.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
-            for name in ["role", "connected-clients", "keys", "used-memory", "warning", "access-warning"] {
+            for name in ["role", "connected-clients", "keys", "used-memory", "warning", "memory-warning", "access-warning"] {
                 all.append((JSON.camelCase(name), JSON.value(node.figures.first { $0.name == name }?.value ?? .null)))
             }
             if !node.reason.isEmpty { all.append(("reason", JSON.string(node.reason))) }

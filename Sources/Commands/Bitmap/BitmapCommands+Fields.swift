@@ -37,6 +37,7 @@ extension BitmapCommands {
         if let entry, entry.isRaw, text.count >= end, !changes(operations, text) {
             return replyFields(execution, operations, text)
         }
+        if !execution.reserve(growing: entry, to: end) { return }
         let grows = text.count < end
         let bytes = execution.mutableString(
             key, entry: entry, byteCount: max(text.count, end), isChange: grows || changes(operations, text))

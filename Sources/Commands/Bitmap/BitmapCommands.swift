@@ -39,6 +39,7 @@ extension BitmapCommands {
                 let text = execution.text(of: entry)
                 return place < text.count && (text[place] & mask != 0) == (bit == 1)
             } ?? false
+        if !execution.reserve(growing: entry, to: place + 1) { return }
         let bytes = execution.mutableString(key, entry: entry, byteCount: max(count, place + 1), isChange: !isSame)
         let old = bytes.load(fromByteOffset: place, as: UInt8.self)
         bytes.storeBytes(of: bit == 1 ? old | mask : old & ~mask, toByteOffset: place, as: UInt8.self)
@@ -95,6 +96,7 @@ extension BitmapCommands {
             execution.delete(key)
             return execution.reply.integer(0)
         }
+        if !execution.reserve(count) { return }
         // The target may be one of the sources: it gets new memory, and lives until that is filled.
         execution.setString(key, byteCount: count) { Bits.combine(operation, sources, into: $0) }
         execution.notify(.string, "set", key)

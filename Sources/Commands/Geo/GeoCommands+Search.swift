@@ -104,6 +104,9 @@ extension GeoCommands {
         _ points: ArraySlice<Point>, at target: ByteView, unit: Double, _ search: GeoSearch, _ execution: Execution
     ) {
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
+        if !execution.admitsGrowth() || !execution.reserve(points.reduce(0) { $0 + $1.member.estimatedBytesInSortedSet }) {
+            return
+        }
         let result = SortedSetValue()
         for point in points {
             let score = search.storesDistance ? point.distance / unit : point.score

@@ -31,6 +31,7 @@ extension HyperLogLogCommands {
 
     private static func store(_ bytes: inout [UInt8], at key: ByteView, _ execution: Execution) {
         bytes.withUnsafeMutableBytes { HyperLogLog.invalidateCount($0) }
+        execution.charge(bytes: bytes.count)
         bytes.withView { execution.setString(key, $0, form: .raw, deadline: .keep) }
         execution.notify(.string, "pfadd", key)
     }

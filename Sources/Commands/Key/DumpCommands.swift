@@ -9,6 +9,7 @@ extension DumpCommands {
         if !entry.isString && entry.collection.memoryBytes > RDBFormat.stringBytesMax {
             return execution.reply.error("ERR the value is larger than the 512 MiB that one reply can hold")
         }
+        if !execution.allowsWork(entry.estimatedBytes) { return }
         let payload = ByteBuffer(capacity: 256)
         RDBEncoder(payload).append(entry)
         let hasDeadlines = payload.view[0] == RDBType.hashDeadlines.byte
@@ -23,7 +24,7 @@ extension DumpCommands {
         var isAbsolute = false
         /// Seconds since the key was last used.
         var idleSeconds: Int64?
-        /// How often it was used; accepted, and of no effect as frequencies are not counted.
+        /// Its LFU counter.
         var frequency: Int64?
     }
 
@@ -78,15 +79,20 @@ extension DumpCommands {
         else {
             return execution.reply.error("ERR DUMP payload version or checksum are wrong")
         }
-        let reader = RDBReader(body)
+        let unfoldedMax: Int = min(RDBFormat.expandedBytesMax, execution.growthBytesMax)
+        let reader = RDBReader(body, expandedBytesMax: unfoldedMax)
         // The reader owns the bytes of a string that had to be unfolded.
         withExtendedLifetime(reader) {
             do throws(RDBError) {
                 let value = try DumpPayload.value(
                     reader, version: version, seed: execution.keyspace.seed, limits: execution.limits,
                     isFirstRelease: execution.isFirstReleaseEntry)
+                if !execution.reserve(max(0, value.estimatedBytes - body.count)) { return }
                 put(value, at: key, deadline: time == 0 ? nil : deadline, options, execution)
             } catch {
+                if case .tooLarge = error, unfoldedMax < RDBFormat.expandedBytesMax, !execution.reserve(unfoldedMax + 1) {
+                    return
+                }
                 execution.reply.error("ERR Bad data format")
             }
         }
@@ -108,15 +114,19 @@ extension DumpCommands {
         case .collection(let collection): execution.setCollection(key, collection, deadline: change)
         }
         execution.notify(.generic, "restore", key)
-        if let idle = options.idleSeconds { execution.keyspace.find(key)?.setIdle(idle, at: execution.observedTime) }
+        if let entry = execution.keyspace.find(key) {
+            execution.usage.set(
+                idleSeconds: options.idleSeconds, frequency: options.frequency, of: entry, at: execution.observedTime)
+        }
         execution.reply.ok()
     }
 }
 
-extension StoredKey {
-    /// Notes that the key was last used `seconds` before `time`.
-    func setIdle(_ seconds: Int64, at time: WallTime) {
-        let now = UInt32(truncatingIfNeeded: time.microseconds / 1_000_000)
-        accessSeconds = (now &- UInt32(min(seconds, 0xFF_FFFF))) & 0xFF_FFFF
+extension RDBValue {
+    fileprivate var estimatedBytes: Int {
+        switch self {
+        case .string(let bytes): bytes.count
+        case .collection(let collection): collection.estimatedBytes
+        }
     }
 }

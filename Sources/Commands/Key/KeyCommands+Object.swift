@@ -11,18 +11,33 @@ extension KeyCommands {
 
     static func objectReferenceCount(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
-        // Redis shares the small integers and says so with the largest count.
-        if let integer = entry.integer, integer >= 0, integer < 10_000 { return execution.reply.integer(Int64(Int32.max)) }
+        // Redis shares the small integers and says so with the largest count, unless eviction needs each key's usage.
+        let memory: MemoryParameters = execution.memory
+        let isShared: Bool = memory.limit == 0 || !(memory.policy.isLRU || memory.policy.isLFU)
+        if isShared, let integer = entry.integer, integer >= 0, integer < 10_000 {
+            return execution.reply.integer(Int64(Int32.max))
+        }
         execution.reply.integer(1)
     }
 
     static func objectIdleTime(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
+        if execution.memory.policy.isLFU {
+            return execution.reply.error(
+                """
+                ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when switching between policies \
+                at runtime LRU and LFU data will take some time to adjust.
+                """)
+        }
         execution.reply.integer(execution.idleSeconds(entry))
     }
 
     static func objectFrequency(_ execution: Execution) {
-        if execution.peek(execution.arguments[2]) == nil { return execution.reply.null() }
+        guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
+        if execution.memory.policy.isLFU {
+            if execution.keepsReply { return execution.reply.error(Execution.notTheSame) }
+            return execution.reply.integer(execution.usage.frequency(of: entry, at: execution.observedTime))
+        }
         execution.reply.error(
             """
             ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between \
@@ -35,7 +50,7 @@ extension KeyCommands {
             "OBJECT",
             [
                 "ENCODING <key>", "    The name of the encoding of the value at <key>.",
-                "FREQ <key>", "    How often <key> is used, where that is counted.",
+                "FREQ <key>", "    The logarithmic access counter of <key>, under an LFU policy.",
                 "IDLETIME <key>", "    Seconds since <key> was last used on this node.",
                 "REFCOUNT <key>", "    The number of references to the value at <key>.",
             ])

@@ -29,6 +29,7 @@ extension KeyCommands {
         guard let options = scanOptions(execution) else { return }
         let reply = execution.reply
         let keys = ByteBuffer(capacity: 512)
+        keys.limitGrowth(to: execution.budget.workBytes)
         let writer = ReplyWriter(keys, version: reply.version, discards: reply.discards)
         var count = 0
         let next = execution.keyspace.scan(from: cursor, count: options.count) { entry in
@@ -38,6 +39,7 @@ extension KeyCommands {
             writer.bulk(entry.key)
             count += 1
         }
+        if !execution.fits(keys) { return }
         reply.array(2)
         reply.bulk(decimal: Int64(next))
         reply.array(count)

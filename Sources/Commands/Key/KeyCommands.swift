@@ -110,8 +110,9 @@ extension KeyCommands {
         if destination === execution.keyspace, source.equals(target) {
             return execution.reply.error("ERR source and destination objects are the same")
         }
-        guard execution.lookupRead(source) != nil else { return execution.reply.integer(0) }
+        guard let entry = execution.lookupRead(source) else { return execution.reply.integer(0) }
         if execution.lookupWrite(target, in: destination) != nil, !replaces { return execution.reply.integer(0) }
+        if !execution.reserve(entry.estimatedBytes) { return }
         execution.copy(source, to: target, in: destination)
         execution.reply.integer(1)
     }

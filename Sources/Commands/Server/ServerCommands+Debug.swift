@@ -13,7 +13,7 @@ extension ServerCommands {
         text.append(" serializedlength:")
         text.append(decimal: Int64(serializedBytes(entry)))
         text.append(" lru:")
-        text.append(decimal: Int64(entry.accessSeconds))
+        text.append(decimal: Int64(entry.usage))
         text.append(" lru_seconds_idle:")
         text.append(decimal: execution.idleSeconds(entry))
         execution.reply.simple(text.view)

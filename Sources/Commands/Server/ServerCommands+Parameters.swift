@@ -50,6 +50,7 @@ extension ServerCommands {
         execution.notified = values.notified
         execution.setHistoryLimits(values.history)
         execution.scriptLimits = values.scripts
+        execution.setMemoryParameters(values.memory)
         execution.reply.ok()
     }
 }

@@ -35,6 +35,11 @@ extension SetCommands {
         execution.reply.integer(result.count)
     }
 
+    /// An upper bound for a result made of these sets. It is checked before the result is built, which takes the memory.
+    private static func estimatedBytes(_ sets: ArraySlice<SetContent?>) -> Int {
+        sets.reduce(0) { $0 + ($1?.estimatedBytes ?? 0) }
+    }
+
     // MARK: intersection
 
     /// Calls `body` with the members that all sets have, in the order of the smallest set, until it answers false.
@@ -123,6 +128,7 @@ extension SetCommands {
         guard let ordered = bySize(sets), let first = ordered.first else {
             return store(SetValue(.intset), "sinterstore", execution)
         }
+        if !execution.reserve(first.estimatedBytes) { return }
         // As Redis: integers stay integers; everything else begins packed and is looked at again at the end.
         let result = SetValue(first.encoding == .intset ? .intset : .listpack)
         forEachCommon(ordered, seed: seed) { member in
@@ -149,11 +155,13 @@ extension SetCommands {
 
     static func sunion(_ execution: Execution) {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
+        if !execution.allowsWork(estimatedBytes(sets[...])) { return }
         replyAll(union(sets, execution), execution.reply)
     }
 
     static func sunionstore(_ execution: Execution) {
         guard let sets = sets(execution, 2..<execution.arguments.count) else { return }
+        if !execution.reserve(estimatedBytes(sets[...])) { return }
         store(union(sets, execution), "sunionstore", execution)
     }
 
@@ -223,7 +231,10 @@ extension SetCommands {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
         let reply = execution.reply
         guard let (first, others) = minuend(sets) else { return reply.set(0) }
-        if !asksOthers(first, others) { return replyAll(difference(sets, execution), reply) }
+        if !asksOthers(first, others) {
+            if execution.allowsWork(first.estimatedBytes) { replyAll(difference(sets, execution), reply) }
+            return
+        }
         let set = reply.beginSet()
         var count = 0
         forEachLeft(first, others, seed: execution.seed) { member in
@@ -235,6 +246,7 @@ extension SetCommands {
 
     static func sdiffstore(_ execution: Execution) {
         guard let sets = sets(execution, 2..<execution.arguments.count) else { return }
+        if !execution.reserve(estimatedBytes(sets.prefix(1))) { return }
         store(difference(sets, execution), "sdiffstore", execution)
     }
 }

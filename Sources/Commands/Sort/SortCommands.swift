@@ -95,6 +95,8 @@ extension SortCommands {
         if range.count.multipliedReportingOverflow(by: max(1, options.gets.count)).partialValue > resultMax {
             return execution.reply.error("ERR SORT returns at most 67108864 values at once")
         }
+        // The elements, their sort keys and the order.
+        if !execution.allowsWork((options.keepsOrder ? range.count : count) * 3 * MemoryLayout<PackedElement>.stride) { return }
         let result: [PackedElement]
         if let entry, !range.isEmpty {
             if options.keepsOrder {
@@ -254,17 +256,27 @@ extension SortCommands {
     private static func store(
         _ result: [PackedElement], _ options: Options, _ destination: ByteView, _ execution: Execution
     ) {
+        let name = ByteBuffer(capacity: 64)
+        func forEachValue(_ body: (PackedElement) -> Void) {
+            for element in result {
+                if options.gets.isEmpty { body(element) }
+                for get in options.gets { body(get.value(for: element, execution, name) ?? PackedElement(raw: .empty)) }
+            }
+        }
         let list = ListValue()
         func append(_ element: PackedElement) {
             let element = element.isInteger ? element : PackedElement(element.bytes)
             list.prepare(forElements: 1, bytes: PackedEntry.totalBytes(element), limits: execution.limits)
             list.push(element, .tail, limits: execution.limits)
         }
-        let name = ByteBuffer(capacity: 64)
-        for element in result {
-            if options.gets.isEmpty { append(element) }
-            for get in options.gets { append(get.value(for: element, execution, name) ?? PackedElement(raw: .empty)) }
+        // The lookups of GET publish events, so they run once, and the list stops growing where it can't be stored.
+        let bytesMax: Int = execution.growthBytesMax
+        var bytes: Int = 0
+        forEachValue { element in
+            bytes += element.estimatedBytes
+            if bytes <= bytesMax { append(element) }
         }
+        if !execution.admitsGrowth() || !execution.reserve(bytes) { return }
         let count = list.count
         if count == 0 {
             execution.delete(destination)

@@ -27,6 +27,16 @@ extension SortedSetCommands {
             }
         }
 
+        /// About what its members take in a sorted set.
+        var estimatedBytes: Int {
+            var bytes: Int = 0
+            forEach { member, _ in
+                bytes += member.estimatedBytesInSortedSet
+                return true
+            }
+            return bytes
+        }
+
         func isSame(_ other: Source) -> Bool {
             switch (content, other.content) {
             case (.set(let a), .set(let b)): a.toOpaque() == b.toOpaque()
@@ -83,6 +93,17 @@ extension SortedSetCommands {
 
     private static func combine(_ execution: Execution, _ operation: Operation, keysAt index: Int) {
         guard let request = request(execution, operation, keysAt: index, countsOnly: false) else { return }
+        // An upper bound, checked before the result is built.
+        func estimatedBytes() -> Int {
+            withExtendedLifetime(request.owners) {
+                switch operation {
+                case .union: request.sources.reduce(0) { $0 + $1.estimatedBytes }
+                case .intersection: request.sources.min { $0.count < $1.count }?.estimatedBytes ?? 0
+                case .difference: request.sources.first?.estimatedBytes ?? 0
+                }
+            }
+        }
+        if !(index == 2 ? execution.reserve(estimatedBytes()) : execution.allowsWork(estimatedBytes())) { return }
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
         let result = SortedSetValue()
         let add: (PackedElement, Double) -> Bool = { member, score in

@@ -32,6 +32,9 @@ extension SortedSetCommands {
         case .absent: execution.noteMiss(execution.arguments[2])
         case .value(let value):
             let ranks = range.ranks(in: value)
+            var bytes: Int = 0
+            range.forEach(ranks, of: value) { member, _ in bytes += member.estimatedBytesInSortedSet }
+            if !execution.reserve(bytes) { return }
             if case .ranks = range.kind {
                 result.prepare(sizeHint: ranks.count, memberBytesMax: 0, seed: seed, limits: limits)
             }

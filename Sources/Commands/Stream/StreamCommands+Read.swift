@@ -126,6 +126,7 @@ extension StreamCommands {
         let begun = reply.beginArray()
         var written = 0
         guard let first = group.lastID.next else { return reply.end(begun, count: 0) }
+        var bytesLeft: Int = execution.deliveryBytesMax
         value.entries.forEach(from: first) { entry in
             if execution.isFirstReleaseEntry {
                 FirstReleaseRules.advance(group, to: entry.id, in: value)
@@ -137,9 +138,13 @@ extension StreamCommands {
                 let pending = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: 1)
                 group.put(entry.id, pending, old: group.pending(entry.id))
                 consumer.activeTime = now
+                execution.charge(bytes: 2 * MemoryBudget.overheadBytes)
             }
             written += 1
-            return written < request.count
+            if written >= request.count { return false }
+            bytesLeft -= 2 * MemoryBudget.overheadBytes
+            entry.forEachField { bytesLeft -= $0.estimatedBytes + $1.estimatedBytes }
+            return bytesLeft > 0
         }
         reply.end(begun, count: written)
     }

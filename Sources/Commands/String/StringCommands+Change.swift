@@ -24,7 +24,7 @@ extension StringCommands {
         }
         if !entry.isString { return execution.wrongType() }
         let before = entry.stringCount
-        if !isAllowed(before + suffix.count, execution) { return }
+        if !isAllowed(before + suffix.count, execution) || !execution.reserve(growing: entry, to: before) { return }
         let bytes = execution.mutableString(key, entry: entry, byteCount: before + suffix.count)
         UnsafeMutableRawBufferPointer(rebasing: bytes[before...]).copyMemory(from: suffix.rawBuffer)
         execution.notify(.string, "append", key)
@@ -42,6 +42,7 @@ extension StringCommands {
         if value.isEmpty { return execution.reply.integer(before) }
         let (end, overflow) = Int(offset).addingReportingOverflow(value.count)
         if !isAllowed(overflow ? Int.max : end, execution) { return }
+        if !execution.reserve(growing: entry, to: end) { return }
         let after = max(before, end)
         let bytes = execution.mutableString(key, entry: entry, byteCount: after)
         UnsafeMutableRawBufferPointer(rebasing: bytes[Int(offset)..<end]).copyMemory(from: value.rawBuffer)
@@ -111,6 +112,7 @@ extension StringCommands {
         if !sum.isFinite { return execution.reply.error("ERR increment would produce NaN or Infinity") }
         let text = ByteBuffer(capacity: 64)
         sum.appendText(to: text)
+        execution.charge(bytes: text.count)
         execution.setString(key, text.view, form: .plain, deadline: .keep)
         execution.notify(.string, "incrbyfloat", key)
         execution.reply.bulk(text.view)

@@ -8,6 +8,10 @@ package struct DatabaseStatistics: Sendable {
     package var expiredKeys: UInt64 = 0
     /// Fields of hashes that were removed because their deadline had come.
     package var expiredFields: UInt64 = 0
+    /// Keys that were evicted.
+    package var evictedKeys: UInt64 = 0
+    /// Commands that were refused with `OOM`.
+    package var memoryRefusals: UInt64 = 0
     /// Waiting commands that were tried again.
     package var waitersTried: UInt64 = 0
     /// Items of the log carried out.

@@ -15,6 +15,7 @@ extension Execution {
         arguments = words
         reply = innerReply
         mayWait = innerMayWait
+        charge(inner, words)
         inner.body?(self)
         if isSuspended {
             return whenOver { [unowned self] in

@@ -58,6 +58,7 @@ extension Execution {
         _ = stamp()
         noteChange(ofAll: keyspace)
         keyspace.removeAll()
+        if memory.limit > 0 && databases.allSatisfy({ $0.count == 0 }) { assumeNoData() }
     }
 
     /// Swaps two databases for everybody.
@@ -75,11 +76,8 @@ extension Execution {
         selectAgain()
     }
 
-    /// Seconds since this node last used a key.
-    package func idleSeconds(_ entry: StoredKey) -> Int64 {
-        let now = UInt32(truncatingIfNeeded: observedTime.microseconds / 1_000_000)
-        return Int64((now &- entry.accessSeconds) & 0xFF_FFFF)
-    }
+    /// Seconds since the key was last used, as far as this node knows.
+    package func idleSeconds(_ entry: StoredKey) -> Int64 { Int64(usage.idleSeconds(of: entry, at: observedTime)) }
 
     /// Replies the lines of a HELP subcommand between Redis's first and last ones.
     package func replyHelp(_ name: String, _ lines: [String]) { CommandHelp.reply(name, lines, reply) }

@@ -39,6 +39,20 @@ import RESP
     @exclusivity(unchecked) package var random = RandomGenerator(seed: 0)
     /// When collections leave their small form: configuration that is part of the replicated state.
     @exclusivity(unchecked) package var limits = CollectionLimits()
+    /// `maxmemory` and eviction, and how much the data may still grow. Replicated.
+    @exclusivity(unchecked) package internal(set) var memory: MemoryParameters = MemoryParameters() {
+        didSet { usage.follow(memory) }
+    }
+    @exclusivity(unchecked) package internal(set) var budget: MemoryBudget = MemoryBudget()
+    /// Whether the running script has `allow-oom` or has written already.
+    @exclusivity(unchecked) var scriptIgnoresMaxmemory: Bool = false
+    /// What the calls of the running script keep in memory until it ends.
+    @exclusivity(unchecked) var scriptHeldBytes: Int = 0
+    /// Commands refused with `OOM`. Unlike `statistics`, no client resets it.
+    @exclusivity(unchecked) var memoryRefusalCount: UInt64 = 0
+    /// How many of `changes` only cached a script. Meaningful only as a difference within one item.
+    @exclusivity(unchecked) var scriptCacheChanges: UInt64 = 0
+    package let usage: KeyUsage = KeyUsage()
     /// Bugs that were planted.
     @exclusivity(unchecked) package var faults: ExecutionFaults = []
     /// Whether only reading is allowed.
@@ -159,7 +173,8 @@ import RESP
     init(seed: UInt64, table: CommandTable) {
         var keyspaces: [Keyspace] = []
         for identity in 0...Execution.databases {
-            keyspaces.append(Keyspace(seed: seed, identity: identity, graveyard: graveyard, open: open, records: records))
+            keyspaces.append(
+                Keyspace(seed: seed, identity: identity, graveyard: graveyard, open: open, records: records, usage: usage))
         }
         self.keyspaces = keyspaces
         openReference = Unmanaged.passUnretained(open)
@@ -221,12 +236,20 @@ import RESP
             return nil
         }
         statistics.hits &+= 1
-        if notesUse { entry.accessSeconds = accessSeconds }
+        if notesUse { noteUse(entry) }
         return entry
     }
 
     /// Notes that a key is used, whoever asks (TOUCH).
-    package func noteUse(_ entry: StoredKey) { entry.accessSeconds = accessSeconds }
+    @inline(__always)
+    package func noteUse(_ entry: StoredKey) {
+        if memory.policy == .noEviction { entry.usage = KeyUsage.second(observedTime) } else { countUse(entry) }
+    }
+
+    @inline(never)
+    private func countUse(_ entry: StoredKey) {
+        usage.countRead(entry, in: database, seed: seed, at: observedTime, isLocal: isRead)
+    }
 
     /// As `lookupRead(_:)`, without noting the access (EXISTS, TYPE, TTL, …).
     package func lookupUntouched(_ key: ByteView) -> StoredKey? {
@@ -418,11 +441,11 @@ import RESP
     func stamp() -> ChangeStamp {
         check(!isRead, "a read changes nothing")
         changes += 1
-        return ChangeStamp(version: changes, accessSeconds: accessSeconds)
+        return ChangeStamp(version: changes, usage: usageStamp)
     }
 
     /// What `stamp` said last.
-    private var lastStamp: ChangeStamp { ChangeStamp(version: changes, accessSeconds: accessSeconds) }
+    private var lastStamp: ChangeStamp { ChangeStamp(version: changes, usage: usageStamp) }
 
     /// Sets a string, whatever was there.
     @inline(__always)
@@ -431,7 +454,7 @@ import RESP
     ) {
         notifySetting(key)
         let stamp = stamp()
-        selected._withUnsafeGuaranteedRef { $0.setString(key, value, form: form, deadline: deadline, stamp: stamp) }
+        credit(selected._withUnsafeGuaranteedRef { $0.setString(key, value, form: form, deadline: deadline, stamp: stamp) })
         noteChange(key)
     }
 
@@ -446,13 +469,14 @@ import RESP
     package func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange = .keep) {
         notifySetting(key)
         let stamp = stamp()
-        selected._withUnsafeGuaranteedRef { $0.setInteger(key, value, deadline: deadline, stamp: stamp) }
+        credit(selected._withUnsafeGuaranteedRef { $0.setInteger(key, value, deadline: deadline, stamp: stamp) })
         noteChange(key)
     }
 
     /// Sets a collection, whatever was there.
     package func setCollection(_ key: ByteView, _ value: CollectionValue, deadline: DeadlineChange = .none) {
         notifySetting(key)
+        charge(bytes: 4 * MemoryBudget.overheadBytes)
         keyspace.setCollection(key, value, deadline: deadline, stamp: stamp())
         noteChange(key)
     }
@@ -495,7 +519,8 @@ import RESP
     /// Deletes a key. False when it was not there (or was expired).
     @discardableResult
     package func delete(_ key: ByteView) -> Bool {
-        guard lookupWrite(key) != nil else { return false }
+        guard let entry = lookupWrite(key) else { return false }
+        credit(entry.creditBytes)
         _ = stamp()
         noteChange(key)
         notify(.generic, "del", key)
@@ -527,45 +552,12 @@ import RESP
         return keyspace.mutableString(key, byteCount: byteCount, stamp: entry == nil ? stamp() : lastStamp)
     }
 
-    /// Removes a key whose deadline has come.
-    func expire(_ key: ByteView, in keyspace: Keyspace) {
-        changes += 1
-        statistics.expiredKeys += 1
-        deliveries.byNobody { noteChange(key, in: keyspace) }
-        if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
-        let removed = keyspace.remove(key)
-        check(removed, "only a key that is there expires")
-    }
-
-    /// Removes fields of the hash at a key whose deadlines have come, and the key with the last one.
-    func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
-        guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
-            check(false, "only a hash with deadlines has fields that expire")
-            return
-        }
-        let hash = unsafeDowncast(entry.collection, to: HashValue.self)
-        keyspace.announce(entry, hash)
-        hash.show(at: now.milliseconds)
-        let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
-        check(removed > 0, "only fields whose deadline has come expire")
-        statistics.expiredFields += UInt64(removed)
-        if hash.storedCount == 0 { return expire(key, in: keyspace) }
-        changes += 1
-        // Who watches the hash compares the fields that are seen: these were not any more.
-        let all = observers
-        observers.remove(.watches)
-        deliveries.byNobody { noteChange(key, in: keyspace) }
-        observers = all
-        notify(.hash, "hexpired", key, in: keyspace)
-        keyspace.changed(entry, hash, stamp: ChangeStamp(version: changes, accessSeconds: entry.accessSeconds))
-    }
-
     /// The database of a number, or nil.
     package func keyspace(at number: Int64) -> Keyspace? {
         number >= 0 && number < Int64(Execution.databases) ? keyspaces[Int(number)] : nil
     }
 
-    private var accessSeconds: UInt32 { UInt32(truncatingIfNeeded: observedTime.microseconds / 1_000_000) & 0xFF_FFFF }
+    @inline(__always) private var usageStamp: UInt32 { KeyUsage.stamp(at: observedTime, policy: memory.policy) }
 
     // MARK: strings
 

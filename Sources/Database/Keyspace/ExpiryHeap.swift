@@ -20,13 +20,16 @@ final class ExpiryHeap {
     /// Sum of all deadlines, for the average time to live. Wraps; only the difference from `count` times now matters.
     @exclusivity(unchecked) private(set) var deadlineSum: Int64 = 0
 
-    /// Elements of a page.
-    private static let pageElements = 4096
+    /// Elements of a page. Small, because the first key with a TTL allocates one and it counts towards `maxmemory`.
+    private static let pageElements = 128
 
     deinit { for page in pages { page.deallocate() } }
 
     /// The key that expires first.
     var first: Element? { count == 0 ? nil : self[0] }
+
+    /// The key at a place below `count`.
+    func entry(at index: Int) -> StoredKey { self[index].entry }
 
     /// Bytes of memory.
     var memoryBytes: Int { pages.count * ExpiryHeap.pageElements * MemoryLayout<Element>.stride }

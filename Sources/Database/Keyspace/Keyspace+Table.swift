@@ -14,7 +14,7 @@ extension Keyspace {
     func detach(_ location: Location, slot: Int, hash: UInt64) -> StoredKey {
         guard let entry = location.subtable.entry(at: slot) else {
             check(false, "only a filled slot is emptied")
-            return StoredKey.allocate(key: .empty, type: .string, flags: [], capacity: 0, accessSeconds: 0)
+            return StoredKey.allocate(key: .empty, type: .string, flags: [], capacity: 0, usage: 0)
         }
         check(count > 0, "a keyspace with an entry counts it")
         if entry.hasDeadline { heap.remove(entry) }

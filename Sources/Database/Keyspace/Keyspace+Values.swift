@@ -23,16 +23,17 @@ package enum DeadlineChange: Sendable {
 package struct ChangeStamp {
     /// The state machine's count of changes.
     package var version: UInt64
-    /// This node's time of access, in seconds.
-    package var accessSeconds: UInt32
+    /// From `KeyUsage.stamp`.
+    package var usage: UInt32
 }
 
 // Changes of values. Every change of an entry is in this file.
 extension Keyspace {
-    /// Sets a string, whatever was there.
+    /// Sets a string, whatever was there. Returns the `creditBytes` of that.
+    @discardableResult
     func setString(
         _ key: ByteView, _ value: ByteView, form: StringForm, deadline: DeadlineChange, stamp: ChangeStamp
-    ) {
+    ) -> Int {
         if form == .encoded, value.count <= 20, let number = parseInteger(value) {
             return setInteger(key, number, deadline: deadline, stamp: stamp)
         }
@@ -41,6 +42,7 @@ extension Keyspace {
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newDeadline = resolve(deadline, old)
+        let credit: Int = old?.creditBytes ?? 0
         let isHeld = preserve(old)
         if let old, !isHeld, old.isString, !old.flags.contains(.integer), old.hasDeadline == (newDeadline != nil),
             value.count <= old.capacityField, fits(value.count, old)
@@ -50,18 +52,19 @@ extension Keyspace {
             if form == .raw { old.flags.insert(.raw) } else { old.flags.remove(.raw) }
             changeDeadline(old, newDeadline)
             stampEntry(old, stamp)
-            return
+            return credit
         }
         var flags: StoredKey.Flags = form == .raw ? [.raw] : []
         if newDeadline != nil { flags.insert(.hasDeadline) }
         let fixed = key.count + StoredKey.headerBytes + (newDeadline != nil ? StoredKey.deadlineBytes : 0)
         let entry = StoredKey.allocate(
             key: key, type: .string, flags: flags, capacity: StoredKey.capacity(for: value.count, fixed: fixed),
-            accessSeconds: stamp.accessSeconds)
+            usage: stamp.usage)
         entry.lengthField = value.count
         entry.capacityField = StoredKey.capacity(for: value.count, fixed: fixed)
         entry.bytesStart.copyMemory(from: value.start, byteCount: value.count)
         place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
+        return credit
     }
 
     /// Sets a string of `byteCount` bytes in "raw" form without a deadline, whatever was there. `fill` writes all of its bytes; what was
@@ -74,7 +77,7 @@ extension Keyspace {
         let slot = location.subtable.find(key, tag: location.tag)
         let capacity = StoredKey.capacity(for: byteCount, fixed: key.count + StoredKey.headerBytes)
         let entry = StoredKey.allocate(
-            key: key, type: .string, flags: [.raw], capacity: capacity, accessSeconds: stamp.accessSeconds)
+            key: key, type: .string, flags: [.raw], capacity: capacity, usage: stamp.usage)
         entry.lengthField = byteCount
         entry.capacityField = capacity
         fill(UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount))
@@ -82,24 +85,27 @@ extension Keyspace {
         place(entry, location, slot, hash, deadline: nil, stamp, isOldHeld: isHeld)
     }
 
-    /// Sets a string to the text of an integer.
-    func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange, stamp: ChangeStamp) {
+    /// Sets a string to the text of an integer. Returns the `creditBytes` of what was there.
+    @discardableResult
+    func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange, stamp: ChangeStamp) -> Int {
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newDeadline = resolve(deadline, old)
+        let credit: Int = old?.creditBytes ?? 0
         let isHeld = preserve(old)
         if let old, old.integer != nil, (newDeadline == nil) == (old.deadline == nil) {
             old.integerField = value
             changeDeadline(old, newDeadline)
             stampEntry(old, stamp)
-            return
+            return credit
         }
         let flags: StoredKey.Flags = newDeadline == nil ? [.integer] : [.integer, .hasDeadline]
-        let entry = StoredKey.allocate(key: key, type: .string, flags: flags, capacity: 0, accessSeconds: stamp.accessSeconds)
+        let entry = StoredKey.allocate(key: key, type: .string, flags: flags, capacity: 0, usage: stamp.usage)
         entry.integerField = value
         place(entry, location, slot, hash, deadline: newDeadline, stamp, isOldHeld: isHeld)
+        return credit
     }
 
     /// Sets a collection, whatever was there. The keyspace keeps a reference.
@@ -114,7 +120,7 @@ extension Keyspace {
         check(type != .string, "a collection is not a string")
         let entry = StoredKey.allocate(
             key: key, type: type, flags: newDeadline == nil ? [] : [.hasDeadline], capacity: 0,
-            accessSeconds: stamp.accessSeconds)
+            usage: stamp.usage)
         check(value.entry == nil, "a collection is the value of one key")
         let isHeld = preserve(old)
         open.add(value, of: entry, in: self)
@@ -162,7 +168,7 @@ extension Keyspace {
         let capacity = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
         let entry = StoredKey.allocate(
             key: key, type: .string, flags: deadline == nil ? [.raw] : [.raw, .hasDeadline], capacity: capacity,
-            accessSeconds: stamp.accessSeconds)
+            usage: stamp.usage)
         var filled = 0
         if let plain {
             filled = min(plain.lengthField, byteCount)
@@ -323,7 +329,7 @@ extension Keyspace {
     @inline(__always)
     private func stampEntry(_ entry: StoredKey, _ stamp: ChangeStamp) {
         entry.version = stamp.version
-        entry.accessSeconds = stamp.accessSeconds
+        if stamp.usage < KeyUsage.frequencyMark { entry.usage = stamp.usage } else { usage.countWrite(entry, stamp) }
     }
 
     /// Puts a new entry in the place of the one in `slot`, which is freed where no record holds it, or adds it when `slot` is negative.
@@ -333,11 +339,13 @@ extension Keyspace {
     ) {
         check(entry.hasDeadline == (deadline != nil), "an entry has room for a deadline exactly when it has one")
         if let deadline { entry.deadlineField = deadline }
-        stampEntry(entry, stamp)
         guard slot >= 0, let old = location.subtable.entry(at: slot) else {
+            entry.version = stamp.version
             insert(entry, hash: hash)
             return
         }
+        entry.usage = old.usage
+        stampEntry(entry, stamp)
         if old.hasDeadline { heap.remove(old) }
         if old.hasFieldDeadlines { forgetFieldDeadlines(old) }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
@@ -369,7 +377,7 @@ extension Keyspace {
         let isPlain = old.isString && !flags.contains(.integer)
         let capacity = isPlain ? StoredKey.capacity(for: old.lengthField, fixed: fixed) : 0
         let entry = StoredKey.allocate(
-            key: key, type: old.type, flags: flags, capacity: capacity, accessSeconds: old.accessSeconds)
+            key: key, type: old.type, flags: flags, capacity: capacity, usage: old.usage)
         entry.version = old.version
         if isPlain {
             entry.lengthField = old.lengthField

@@ -33,6 +33,8 @@ package final class Keyspace {
     let open: OpenValues
     /// The records of the group's state that are open.
     let records: OpenRecords
+    /// Counts writes under an LFU policy.
+    let usage: KeyUsage
     /// Its number among the keyspaces of the group, which stays when databases are swapped.
     let identity: Int
     /// An entry with this version or an older one may still be needed by an open record; 0 where none is open.
@@ -42,7 +44,8 @@ package final class Keyspace {
     static let depthMax = 40
 
     /// An empty database.
-    init(seed: UInt64, identity: Int, graveyard: Graveyard, open: OpenValues, records: OpenRecords) {
+    init(seed: UInt64, identity: Int, graveyard: Graveyard, open: OpenValues, records: OpenRecords, usage: KeyUsage) {
+        self.usage = usage
         self.open = open
         self.identity = identity
         self.records = records

@@ -2,7 +2,7 @@ import Base
 
 /// One key with its value: a reference to a single allocation that the keyspace owns.
 ///
-///     offset  0  UInt32  bits 0-3 type, 4-7 flags, 8-31 time of the last access in seconds (this node's own)
+///     offset  0  UInt32  bits 0-3 type, 4-7 flags, 8-31 usage (`KeyUsage`, this node's own)
 ///             4  UInt32  bytes of the key
 ///             8  UInt64  version: the state machine's count of changes when this key last changed (WATCH)
 ///            16  string: UInt32 length, UInt32 capacity; integer string: Int64; collection: a retained reference, or its page + 1
@@ -62,8 +62,8 @@ import Base
         nonmutating set { word = word & 0xFFFF_FF0F | UInt32(newValue.rawValue) << 4 }
     }
 
-    /// When this node last looked at the key, in seconds, modulo 2^24. Not replicated.
-    package var accessSeconds: UInt32 {
+    /// When or how often the key was used (`KeyUsage`). Not replicated.
+    package var usage: UInt32 {
         get { word >> 8 }
         nonmutating set { word = word & 0xFF | newValue << 8 }
     }
@@ -237,12 +237,12 @@ import Base
 
     /// Allocates an entry without a value; the caller fills the word at 16.
     static func allocate(
-        key: ByteView, type: ValueType, flags: Flags, capacity: Int, accessSeconds: UInt32
+        key: ByteView, type: ValueType, flags: Flags, capacity: Int, usage: UInt32
     ) -> StoredKey {
         check(key.count <= UInt32.max && capacity <= UInt32.max, "key and value are within their limits")
         let prefix = headerBytes + (flags.contains(.hasDeadline) ? deadlineBytes : 0)
         let entry = StoredKey(pointer: .allocate(byteCount: prefix + key.count + capacity, alignment: 8))
-        entry.pointer.storeBytes(of: UInt32(type.rawValue) | UInt32(flags.rawValue) << 4 | accessSeconds << 8, as: UInt32.self)
+        entry.pointer.storeBytes(of: UInt32(type.rawValue) | UInt32(flags.rawValue) << 4 | usage << 8, as: UInt32.self)
         entry.pointer.storeBytes(of: UInt32(key.count), toByteOffset: 4, as: UInt32.self)
         entry.version = 0
         entry.pointer.storeBytes(of: 0, toByteOffset: 16, as: UInt64.self)

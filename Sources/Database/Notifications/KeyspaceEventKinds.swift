@@ -19,7 +19,6 @@ import Base
     @inlinable package static var hash: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 6) }
     @inlinable package static var sortedSet: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 7) }
     static let expired = KeyspaceEventKinds(rawValue: 1 << 8)
-    /// Never published: nothing is evicted.
     static let evicted = KeyspaceEventKinds(rawValue: 1 << 9)
     @inlinable package static var stream: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 10) }
     /// Keys that were read and are not there.

@@ -180,7 +180,7 @@ package struct RDBFileReader {
         switch byte {
         // Of Redis's commercial relative: when a key was last used, and its slot.
         case 107 where !isValkeys, 121 where !isValkeys: _ = try reader.number()
-        // A key that is never to be evicted, as all are here.
+        // A key that is never to be evicted. There is no such mark here.
         case 241 where !isValkeys: break
         case 242 where !isValkeys: try template()
         case 243 where isValkeys:

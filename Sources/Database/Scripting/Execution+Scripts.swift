@@ -95,6 +95,8 @@ extension Execution {
             return
                 "ERR the scripts would have more than \(ScriptShelf.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
         }
+        let before: UInt64 = changes
+        defer { scriptCacheChanges += changes - before }
         if known != nil { forgetScript(hash) }
         let value = ByteBuffer(capacity: source.count + ScriptShelf.headBytes)
         value.append(byte: isLoaded ? 1 : 0)

@@ -7,7 +7,7 @@ package struct ScriptFlags: OptionSet {
 
     /// Nothing in it may write.
     package static let noWrites = ScriptFlags(rawValue: 1)
-    /// It is taken while disks are short of room.
+    /// It runs although the data is over `maxmemory` or the disks are nearly full.
     static let allowOOM = ScriptFlags(rawValue: 2)
 
     /// The names, in the order in which FUNCTION LIST has them. Those about stale data and slots mean nothing here: no node serves

@@ -12,7 +12,8 @@ package struct ScriptHeader {
     package init() {}
 
     /// Reads the line of a script for EVAL; returns what is wrong with it.
-    package static func read(_ source: ByteView, into header: inout ScriptHeader) -> String? {
+    package static func read(_ source: ByteView, into header: inout ScriptHeader, at version: ClusterVersion = .newest) -> String?
+    {
         if !isThere(source) { return nil }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid script shebang" }
         header.byteCount = end
@@ -20,6 +21,7 @@ package struct ScriptHeader {
         if words[0] != "#!lua" { return "ERR Unexpected engine in script shebang: \(words[0])" }
         for word in words.dropFirst() {
             if !word.hasPrefix("flags=") { return "ERR Unknown lua shebang option: \(word)" }
+            if word == "flags=" && version >= .fourth { continue }
             for name in word.dropFirst(6).split(separator: ",", omittingEmptySubsequences: false) {
                 guard let flag = ScriptFlags.named(String(name)) else { return "ERR Unexpected flag in script shebang: \(name)" }
                 header.flags.insert(flag)

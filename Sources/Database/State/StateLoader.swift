@@ -322,8 +322,8 @@ package final class StateLoader {
     private func allocate(_ key: ByteView, _ head: Head, flags: StoredKey.Flags, capacity: Int) -> StoredKey {
         var flags = flags
         if head.deadline != nil { flags.insert(.hasDeadline) }
-        let seconds = UInt32(truncatingIfNeeded: (machine?.time.microseconds ?? 0) / 1_000_000) & 0xFF_FFFF
-        let entry = StoredKey.allocate(key: key, type: head.type, flags: flags, capacity: capacity, accessSeconds: seconds)
+        let usage: UInt32 = machine.map { KeyUsage.stamp(at: $0.time, policy: $0.execution.memory.policy) } ?? 0
+        let entry = StoredKey.allocate(key: key, type: head.type, flags: flags, capacity: capacity, usage: usage)
         entry.version = head.version
         if let deadline = head.deadline { entry.deadlineField = deadline }
         return entry

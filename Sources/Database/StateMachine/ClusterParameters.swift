@@ -10,6 +10,8 @@ package struct ClusterParameter: Sendable {
         package var scripts = ScriptLimits()
         package var notified: KeyspaceEventKinds = []
         package var access = AccessParameters()
+        package var memory: MemoryParameters = MemoryParameters()
+        var budget: MemoryBudget = MemoryBudget()
     }
 
     /// Its name in Redis's configuration, or its own.
@@ -47,7 +49,8 @@ package struct ClusterParameter: Sendable {
             ClusterParameter(name: name, range: range) { path(&$0.scripts, $1) }
         } + later
 
-    private static let later = [notification] + AccessParameters.parameters
+    private static let later =
+        [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
 
     /// The one that is a number only where it is recorded.
     package static let notification = ClusterParameter(
@@ -85,7 +88,8 @@ package struct ClusterParameter: Sendable {
 extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
-            collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters)
+            collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
+            memory: memory, budget: budget)
     }
 }
 
@@ -161,5 +165,6 @@ extension StateMachine {
         (execution.limits, execution.historyLimits) = (values.collections, values.history)
         (execution.scriptLimits, execution.notified) = (values.scripts, values.notified)
         execution.access.parameters = values.access
+        (execution.memory, execution.budget) = (values.memory, values.budget)
     }
 }

@@ -39,7 +39,7 @@ extension StateMachine {
     /// For tests of the digest check: adds a key behind the log's back, as a bug or faulty RAM would. False if that can't be done now.
     package func corrupt(key: ByteView, database: Int) -> Bool {
         if open != nil || isSuspended || openRecords > 0 || changes == 0 { return false }
-        let stamp = ChangeStamp(version: changes, accessSeconds: 0)
+        let stamp = ChangeStamp(version: changes, usage: 0)
         execution.keyspaces[database].setString(key, key, form: .plain, deadline: .none, stamp: stamp)
         return true
     }

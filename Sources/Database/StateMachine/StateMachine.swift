@@ -258,6 +258,11 @@ package final class StateMachine {
         if execution.isObserved { execution.settle() }
     }
 
+    /// Whether the current item is one command that writes data: no script, no transaction and no read in the log.
+    package var isPlainWrite: Bool {
+        resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && $0.scope(of: arguments) == .write } ?? false
+    }
+
     /// Whether the command that was carried out last waits for data: its reply comes later, as a delivery.
     package var isWaiting: Bool { execution.isWaiting }
 
@@ -341,6 +346,7 @@ package final class StateMachine {
     private func run(_ command: Unmanaged<Command>, arguments: Arguments, database: Int, reply: ReplyWriter) {
         check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
         if execution.checksRights, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
+        if !command._withUnsafeGuaranteedRef({ execution.admits($0, arguments.views, reply) }) { return }
         // Not counted, so what stands there from the command before may be gone: it is written over and never looked at.
         execution.arguments = arguments.views
         execution.reply = reply

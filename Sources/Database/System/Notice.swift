@@ -46,6 +46,10 @@ package enum Notice: UInt8, Sendable {
     case firstUsers = 112
     /// ACL LOAD: these users take the place of all. The one notice that a client waits for.
     case usersLoaded = 113
+    /// The leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`. From version 4 on, as the next one.
+    case memoryBudget = 128
+    /// The leader's term (UInt64), and the keys to evict (`EvictedKey` each).
+    case evict = 129
     /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
     case readTime = 184
     /// Every replica computes the digest of its state after this entry: the ids of the voters. From version 4 on, as the next one.
@@ -60,6 +64,7 @@ extension StateMachine {
         let item = execution.item
         guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]) else { return }
         if notice == .scriptOffered { return takeOfferedScript() }
+        if notice == .evict { return takeEvictions() }
         if notice == .keysMissed { return takeMissedKeys() }
         if notice == .listenerNamed { return takeListenerName() }
         if notice == .firstUsers || notice == .usersLoaded { return takeUsers(areFirst: notice == .firstUsers, reply) }
@@ -95,6 +100,7 @@ extension StateMachine {
         case .clusterVersion where numbers.count == 2 && clusterVersion < .third:
             raiseVersion(to: numbers[0])
             execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
+        case .memoryBudget: takeMemoryBudget(numbers)
         case .runEnds: runsOver(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.clock.raise(to: numbers[0]) }
         // Orders were looked for before this entry's turn came.
@@ -102,7 +108,7 @@ extension StateMachine {
         // The node compares digests, outside of the state that they describe.
         case .digestRequested, .digestComputed: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,
-            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered:
+            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered, .evict:
             return
         }
     }

@@ -93,6 +93,11 @@ package final class Command: Sendable {
     package let access: CommandAccess
     /// Where it is carried out; `scope(of:)` where that depends on its arguments.
     package let scope: CommandScope
+    /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
+    package let growthFactor: Int
+    static let growthFactorMax: Int = 2
+    /// Whether it moves an element between lists: Redis flags it `denyoom`, but the data hardly grows.
+    package let movesElement: Bool
     private let isConditional: Bool
     package let body: CommandBody?
     /// The subcommands of a container.
@@ -116,6 +121,10 @@ package final class Command: Sendable {
         categories = Command.categories(definition)
         access = CommandAccess(fullName)
         scope = definition.scope
+        // A sorted set keeps each member twice.
+        let factor: Int = definition.group == .sortedSet || definition.group == .geo ? Command.growthFactorMax : 1
+        growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
+        movesElement = ["lmove", "blmove", "rpoplpush", "brpoplpush"].contains(fullName)
         isConditional = !definition.readsWithout.isEmpty
         body = definition.body
         var made: [Command] = []

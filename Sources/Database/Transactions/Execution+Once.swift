@@ -53,6 +53,7 @@ extension Execution {
         for index in inner.words..<words.count { digest.append(Digest(words[index], seed: seed)) }
         let sent = OnceID(id: id.array, digest: digest, user: item.user)
         if repeatReply(of: sent, reply) { return }
+        if refuses(inner, words.views, forMemory: reply) { return }
         let outer = reply
         // Nothing runs, and the client is expected to load the script and try again.
         if clusterVersion >= .third && lacksScript(inner, words) { return call(inner, words.views, reply: outer) }
@@ -67,9 +68,12 @@ extension Execution {
     /// Carries out what an id is for, and remembers what it replies. What waits for data has no reply yet: it comes here again.
     func once(_ once: OnceID, _ outer: ReplyWriter, _ body: (ReplyWriter) -> Void) {
         onceAtWork = once
-        body(beginOnceReply(item.version))
-        if isSuspended { return whenOver { [unowned self] in end(once, outer) } }
-        end(once, outer)
+        let before: (changes: UInt64, refusals: UInt64) = (changes - scriptCacheChanges, memoryRefusalCount)
+        let writer: ReplyWriter = beginOnceReply(item.version)
+        onceReply.limitGrowth(to: budget.workBytes)
+        body(writer)
+        if isSuspended { return whenOver { [unowned self] in end(once, outer, since: before) } }
+        end(once, outer, since: before)
     }
 
     /// Where a reply is written that every node keeps, whoever writes it out.
@@ -79,8 +83,17 @@ extension Execution {
         return clusterVersion < .second ? ReplyWriter(onceReply, version: version) : ReplyWriter(shapedIn: onceReply)
     }
 
-    private func end(_ once: OnceID, _ outer: ReplyWriter) {
+    private func end(_ once: OnceID, _ outer: ReplyWriter, since before: (changes: UInt64, refusals: UInt64)) {
         onceAtWork = nil
+        if onceReply.endLimit() {
+            beginOnceReply(item.version).error(text: Execution.replyTooLarge(limit: budget.workBytes, wasExecuted: true))
+        }
+        // Refused for lack of memory before anything was changed: a retry with this id must run the command.
+        if memoryRefusalCount != before.refusals && changes - scriptCacheChanges == before.changes, !onceReply.isEmpty,
+            onceReply.view[0] == UInt8(ascii: "-")
+        {
+            return write(onceReply.view, onceForm, to: outer)
+        }
         if isTriedAgain ? waitsOn : isWaiting { return }
         remember(once)
         write(onceReply.view, onceForm, to: outer)

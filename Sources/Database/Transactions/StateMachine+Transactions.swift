@@ -39,6 +39,11 @@ extension StateMachine {
                 return
             }
         }
+        if let error = execution.memoryRefusal(of: item, arguments, innerArguments) {
+            execution.stopWatching(client)
+            execution.refuse("EXECABORT Transaction discarded because of: \(error)", reply)
+            return
+        }
         // Where the client says that it watches keys and nobody knows of it, its WATCH was refused: what it counts on does not hold.
         let isUnknown = item.flags & TransactionItem.watches != 0 && execution.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown

@@ -79,9 +79,20 @@ extension Node {
         for change in changes { configuration.set(change.value, at: change.position) }
         effects.clientsMax = configuration.clientsMax
         for client in clients.values { client.parser.limits = configuration.requestLimits }
-        let replicated = changes.filter { configuration.parameters[$0.position].isReplicated }
+        let replicated = changes.filter {
+            let parameter = configuration.parameters[$0.position]
+            return parameter.isReplicated && !isUnchangedDuringUpgrade(parameter.name, $0.value)
+        }
         if replicated.isEmpty { return connection.writer.ok() }
         proposeParameters(replicated.map { (configuration.parameters[$0.position].nameInLog, $0.value) }, connection)
+    }
+
+    /// Whether a parameter gets the value that it has while a peer still runs a release that can't replicate it. Earlier releases
+    /// accepted that (`maxmemory 0`), so it must not fail during a rolling upgrade.
+    private func isUnchangedDuringUpgrade(_ name: String, _ value: String) -> Bool {
+        guard let version = Array(name.utf8).withView({ ClusterParameter.named($0)?.version }) else { return false }
+        return group.machine.parameter(name) == value
+            && peers.contains { openLink(to: $0.id) != nil && $0.release.map { $0.newest < version } == true }
     }
 
     private func proposeParameters(_ parameters: [(name: String, value: String)], _ connection: ClientConnection) {

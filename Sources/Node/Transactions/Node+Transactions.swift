@@ -109,6 +109,10 @@ extension Node {
             if let objection = objectionForRoom(command) ?? objection(toMore: transaction) {
                 return refuseQueued(connection, transaction, objection)
             }
+            // As in Redis. Earlier commands of the connection may still free memory, and EXEC decides in any case.
+            if connection.proposalsInFlight == 0, let objection = group.machine.execution.memoryRefusal(of: command) {
+                return refuseQueued(connection, transaction, objection)
+            }
             if localCommands[command.index] == .configSet, !replaceParameters() {
                 return refuseQueued(
                     connection, transaction,
@@ -148,6 +152,7 @@ extension Node {
         if transaction.bytes.count + bytes > options.limits.commandBytesMax {
             return "ERR a transaction has at most \(options.limits.commandBytesMax) bytes; nothing of it is executed"
         }
+        if let error = refusal(ofLargeCommand: transaction.bytes.count + bytes) { return error }
         if queuedBytes + bytes > options.limits.queuedBytesMax {
             return "ERR the transactions that wait for EXEC at this node have \(queuedBytes) bytes, and at most "
                 + "\(options.limits.queuedBytesMax); nothing of this one is executed"

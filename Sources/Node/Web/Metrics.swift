@@ -168,6 +168,7 @@ struct MetricName {
         "total_net_output_bytes": MetricName("socket_output_bytes_total"),
         "used_cpu_sys": MetricName("cpu_system_seconds_total"), "used_cpu_user": MetricName("cpu_user_seconds_total"),
         "disk_bytes_written": MetricName("disk_written_bytes_total"), "entry_bytes_proposed": MetricName("proposed_bytes_total"),
+        "maxmemory": MetricName("maxmemory_bytes"), "memory_warning": MetricName("memory_warning"),
         "disk_room_bytes": MetricName("disk_free_bytes"),
     ]
 

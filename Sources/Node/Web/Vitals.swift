@@ -15,10 +15,26 @@ struct Vitals: Equatable {
     var logBytes: UInt64 = 0
     var appliedIndex: UInt64 = 0
     var uptimeSeconds: UInt64 = 0
+    private var memoryLimitBytes: UInt64 = 0
+    private var dataLimitBytes: UInt64 = 0
+    private var memoryPool: UInt64 = 0
+
+    var memory: MemoryReport {
+        get {
+            let most: UInt64 = 1 << 56
+            return MemoryReport(
+                limitBytes: Int(min(memoryLimitBytes, most)), dataLimitBytes: Int(min(dataLimitBytes, most)), pool: memoryPool)
+        }
+        set {
+            (memoryLimitBytes, dataLimitBytes, memoryPool) = (
+                UInt64(newValue.limitBytes), UInt64(newValue.dataLimitBytes), newValue.pool
+            )
+        }
+    }
 
     private static let fields: [WritableKeyPath<Vitals, UInt64> & Sendable] = [
         \.commandsPerSecond, \.usualMicroseconds, \.slowMicroseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
-        \.appliedIndex, \.uptimeSeconds,
+        \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool,
     ]
 
     init() {}
@@ -52,6 +68,7 @@ extension Node {
         vitals.logBytes = UInt64(log.diskBytes)
         vitals.appliedIndex = group.machine.appliedIndex.rawValue
         vitals.uptimeSeconds = UInt64(uptimeSeconds)
+        vitals.memory = memory.gauge.report
         return vitals
     }
 }

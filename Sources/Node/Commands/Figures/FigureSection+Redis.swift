@@ -76,11 +76,26 @@ extension FigureSection {
             .gauge("number_of_cached_scripts", "scripts that EVALSHA finds") { $0.scripts.scripts },
             .gauge("number_of_functions", "functions that FCALL finds") { $0.scripts.functions },
             .gauge("number_of_libraries", "libraries of functions") { $0.scripts.libraries },
-            .constant("maxmemory", "0"), .constant("maxmemory_human", "0B"), .constant("maxmemory_policy", "noeviction"),
+            .gauge("maxmemory", "the limit on the data in bytes; 0 for none") { $0.machine.execution.memory.limit },
+            .text("maxmemory_human", "for people") { Figure.human($0.machine.execution.memory.limit) },
+            .text("maxmemory_policy", "the eviction policy") { $0.machine.execution.memory.policy.name.description },
+            .gauge("node_memory_limit_bytes", "the most memory that this process can use; 0 if unknown") {
+                $0.node.memory.gauge.report.limitBytes
+            },
+            .gauge("node_memory_used_bytes", "memory that counts towards that limit") {
+                $0.node.memory.gauge.report.usedBytes(data: $0.machine.dataBytes)
+            },
+            .gauge("writes_refused_for_memory", "1 while writes that may grow the data are refused with OOM") {
+                $0.machine.execution.budget.isExhausted ? 1 : 0
+            },
+            .text("memory_warning", "why memory needs attention; empty otherwise") { $0.node.memoryWarning },
             .number("mem_fragmentation_ratio", .gauge, "`used_memory_rss` by `used_memory`") {
                 .ratio($0.driver.residentBytes, of: $0.machine.usedMemory)
             },
             .gauge("mem_fragmentation_bytes", "their difference") { $0.driver.residentBytes - $0.machine.usedMemory },
+            .gauge("mem_not_counted_for_evict", "the part of `used_memory` that is about to be freed") {
+                $0.machine.usedMemory - $0.machine.dataBytes
+            },
             .constant("mem_allocator", "libc"), .constant("active_defrag_running", "0"),
             .constant("lazyfree_pending_objects", "0"),
         ])
@@ -110,7 +125,9 @@ extension FigureSection {
             .counter("expired_subkeys", "fields of hashes that were removed so") {
                 $0.machine.execution.statistics.expiredFields
             },
-            .constant("evicted_keys", "0"), .constant("evicted_clients", "0"), .constant("total_eviction_exceeded_time", "0"),
+            .counter("evicted_keys", "keys that were evicted") { $0.machine.execution.statistics.evictedKeys },
+            .counter("oom_refusals", "commands that were refused with OOM") { $0.machine.execution.statistics.memoryRefusals },
+            .constant("evicted_clients", "0"), .constant("total_eviction_exceeded_time", "0"),
             .constant("current_eviction_exceeded_time", "0"),
             .counter("keyspace_hits", "keys that were looked for and there") { $0.machine.execution.statistics.hits },
             .counter("keyspace_misses", "keys that were looked for and not there") { $0.machine.execution.statistics.misses },

@@ -1,0 +1,48 @@
+/// A limit on what is appended, for replies of unknown length. Writers don't check it. When the buffer would have to grow beyond it, the
+/// buffer drops what was appended since the limit was set, and `endLimit` reports that.
+extension ByteBuffer {
+    static let limitSlack: Int = 256
+
+    /// Allows `bytes` more, until `endLimit` or `suspendLimit`. Nothing may be consumed meanwhile.
+    @inlinable @inline(__always)
+    package func limitGrowth(to bytes: Int) {
+        state.pointee.limitStart = count
+        state.pointee.limit = bytes
+    }
+
+    /// Lifts the limit and remembers whether it was exceeded.
+    @inlinable @inline(__always)
+    package func suspendLimit() {
+        if count - state.pointee.limitStart > state.pointee.limit { state.pointee.hasOverflowed = true }
+        state.pointee.limit = .max
+    }
+
+    /// Lifts the limit. True if it was exceeded: the appended bytes are then incomplete and must be truncated.
+    @inlinable @inline(__always)
+    package func endLimit() -> Bool {
+        suspendLimit()
+        if !state.pointee.hasOverflowed { return false }
+        state.pointee.hasOverflowed = false
+        return true
+    }
+
+    /// Frees the capacity that the readable bytes don't need.
+    package func shrink() {
+        let (kept, needed) = (count, max(count, 1 << 12))
+        if capacity <= 2 * needed { return }
+        let fresh = UnsafeMutableRawPointer.allocate(byteCount: needed, alignment: state.pointee.alignment)
+        fresh.copyMemory(from: storage + head, byteCount: kept)
+        storage.deallocate()
+        (storage, capacity, head, tail) = (fresh, needed, 0, kept)
+    }
+}
+
+extension ByteBuffer.End {
+    /// Whether `bytes` more are within the limit. If not, the limit counts as exceeded and the caller appends nothing. Required before an
+    /// append of unbounded size, and before relying on an earlier offset.
+    @inlinable @inline(__always)
+    package func admits(_ bytes: Int) -> Bool {
+        if count - state.pointee.limitStart + bytes > state.pointee.limit { state.pointee.hasOverflowed = true }
+        return !state.pointee.hasOverflowed || state.pointee.limit == .max
+    }
+}

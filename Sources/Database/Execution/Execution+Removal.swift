@@ -1,0 +1,49 @@
+import Base
+
+// Keys that are removed without a command: by expiry or eviction.
+extension Execution {
+    /// Removes a key whose deadline has come.
+    func expire(_ key: ByteView, in keyspace: Keyspace) {
+        changes += 1
+        statistics.expiredKeys += 1
+        deliveries.byNobody { noteChange(key, in: keyspace) }
+        if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
+        let removed = keyspace.remove(key)
+        check(removed, "only a key that is there expires")
+    }
+
+    /// Removes fields of the hash at a key whose deadlines have come, and the key with the last one.
+    func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
+        guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
+            check(false, "only a hash with deadlines has fields that expire")
+            return
+        }
+        let hash = unsafeDowncast(entry.collection, to: HashValue.self)
+        keyspace.announce(entry, hash)
+        hash.show(at: now.milliseconds)
+        let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
+        check(removed > 0, "only fields whose deadline has come expire")
+        statistics.expiredFields += UInt64(removed)
+        if hash.storedCount == 0 { return expire(key, in: keyspace) }
+        changes += 1
+        // Who watches the hash compares the fields that are seen: these were not any more.
+        let all = observers
+        observers.remove(.watches)
+        deliveries.byNobody { noteChange(key, in: keyspace) }
+        observers = all
+        notify(.hash, "hexpired", key, in: keyspace)
+        keyspace.changed(entry, hash, stamp: ChangeStamp(version: changes, usage: entry.usage))
+    }
+
+    /// Removes a key that the leader chose to evict.
+    func evict(_ entry: StoredKey, in keyspace: Keyspace) {
+        let key: ByteView = entry.key
+        if !isAlive(entry) { return expire(key, in: keyspace) }
+        changes += 1
+        statistics.evictedKeys += 1
+        credit(entry.creditBytes)
+        deliveries.byNobody { noteChange(key, in: keyspace) }
+        notify(.evicted, "evicted", key, in: keyspace)
+        keyspace.remove(key)
+    }
+}

@@ -1,0 +1,62 @@
+import Base
+
+// Sizes for the `MemoryBudget`. They depend on content alone, unlike `memoryBytes`, and so are the same on every replica.
+
+extension PackedElement {
+    /// About what the element takes in a list, set or hash.
+    @inline(__always) package var estimatedBytes: Int { (isInteger ? 8 : bytes.count) + 8 }
+    /// A sorted set keeps each member twice, with its score.
+    @inline(__always) package var estimatedBytesInSortedSet: Int { 2 * (estimatedBytes + 8) }
+}
+
+extension SetContent {
+    /// About what a copy takes. Walks all members.
+    package var estimatedBytes: Int {
+        var bytes: Int = 0
+        forEach { member in
+            bytes += member.estimatedBytes
+            return true
+        }
+        return bytes
+    }
+}
+
+extension CollectionValue {
+    /// About what a copy takes. Walks all elements.
+    package var estimatedBytes: Int {
+        var bytes: Int = 0
+        switch self {
+        case let set as SetValue: return set.content.estimatedBytes
+        case let hash as HashValue: hash.forEachStored { bytes += $0.estimatedBytes + $1.estimatedBytes }
+        case let list as ListValue:
+            list.forEach { element in
+                bytes += element.estimatedBytes
+                return true
+            }
+        case let sortedSet as SortedSetValue:
+            sortedSet.forEach { member, _ in
+                bytes += member.estimatedBytesInSortedSet
+                return true
+            }
+        case let stream as StreamValue:
+            stream.forEachNode { bytes += $0.elements.count }
+            stream.forEachGroup { bytes += ($0.pendingCount + $0.consumerCount + 1) * 2 * MemoryBudget.overheadBytes }
+        default: check(false, "every type of collection has an estimated size")
+        }
+        return bytes
+    }
+}
+
+extension StoredKey {
+    /// About what a copy of the value takes.
+    package var estimatedBytes: Int { isString ? stringCount : collection.estimatedBytes }
+
+    /// What the budget gets back when the key is overwritten or deleted: for a string, what SET or INCR was charged. A collection
+    /// would have to be walked, so the leader's next measurement accounts for it.
+    @inline(__always)
+    var creditBytes: Int {
+        if !isString { return 0 }
+        return keyCount &+ MemoryBudget.overheadBytes
+            &+ (flags.contains(.integer) ? 0 : lengthField &+ MemoryBudget.overheadBytes)
+    }
+}

@@ -1,0 +1,219 @@
+import Base
+import RESP
+
+/// Where commands meet the `MemoryBudget`. Everything here depends on replicated state alone.
+extension Execution {
+    /// Growth up to this size is allowed whenever the command itself is, so the last write may cross a limit by this much.
+    private static let smallGrowthBytes: Int = 64 << 10
+    /// A running script or transaction may exceed the node budget by this much, so that an ordinary one is not stopped between two writes.
+    private static let overdraftBytes: Int = 1 << 20
+
+    /// What a write is charged for its own arguments.
+    @inline(__always)
+    private func cost(of command: Command, _ words: Arguments.Views) -> Int {
+        var bytes: Int = 0
+        for index in 1..<words.count { bytes &+= words[index].count &+ MemoryBudget.overheadBytes }
+        return bytes &* command.growthFactor
+    }
+
+    /// Charges a write that was admitted.
+    @inline(__always)
+    func charge(_ command: Command, _ words: Arguments.Views) {
+        if command.growthFactor != 0 && clusterVersion >= .fourth { budget.charged &+= cost(of: command, words) }
+    }
+
+    /// Charges growth that is never refused, because it is small.
+    @inline(__always)
+    package func charge(bytes: Int) { credit(-bytes) }
+
+    /// How many bytes of entries XREADGROUP may deliver and make pending. It is never refused, because consumers drain a stream.
+    package var deliveryBytesMax: Int { min(budget.workBytes, budget.nodeRemaining + Execution.overdraftBytes) }
+
+    /// Credits the bytes of a string that was overwritten or deleted (`StoredKey.creditBytes`).
+    @inline(__always)
+    func credit(_ bytes: Int) { if clusterVersion >= .fourth { budget.charged &-= bytes } }
+
+    /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). False after `OOM` was replied.
+    package func admitsGrowth() -> Bool {
+        if !budget.isExhausted || isInScript && scriptIgnoresMaxmemory { return true }
+        return !refuse(budget.refusal, reply)
+    }
+
+    /// Admits and charges a client's command, or replies `OOM`.
+    @inline(__always)
+    func admits(_ command: Command, _ words: Arguments.Views, _ reply: ReplyWriter) -> Bool {
+        if command.growthFactor == 0 || clusterVersion < .fourth { return true }
+        let cost: Int = cost(of: command, words)
+        if (budget.isExhausted || cost > Execution.smallGrowthBytes) && refuses(command, cost: cost, reply) { return false }
+        budget.charged &+= cost
+        return true
+    }
+
+    /// Whether the budget refuses a command before it starts; if so, the error is replied.
+    @inline(never)
+    func refuses(_ command: Command, _ words: Arguments.Views, forMemory reply: ReplyWriter) -> Bool {
+        command.growthFactor != 0 && refuses(command, cost: cost(of: command, words), reply)
+    }
+
+    @inline(never)
+    private func refuses(_ command: Command, cost: Int, _ reply: ReplyWriter) -> Bool {
+        guard let error = refusal(of: command, cost: cost) else { return false }
+        return refuse(error, reply)
+    }
+
+    private func refusal(of command: Command, cost: Int) -> String? {
+        if budget.maxmemoryRemaining <= 0 { return MemoryBudget.maxmemoryError }
+        // Workers that drain a queue free memory.
+        if command.movesElement { return nil }
+        if budget.nodeRemaining <= 0 { return budget.nodeError(needed: nil) }
+        return cost > max(Execution.smallGrowthBytes, budget.nodeRemaining) ? budget.nodeError(needed: cost) : nil
+    }
+
+    @discardableResult
+    func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
+        statistics.memoryRefusals += 1
+        memoryRefusalCount += 1
+        reply.error(text: error)
+        return true
+    }
+
+    /// Why a client's command would be refused now, whatever its size; nil if it would not.
+    package func memoryRefusal(of command: Command) -> String? {
+        command.growthFactor != 0 && budget.isExhausted ? refusal(of: command, cost: 0) : nil
+    }
+
+    // MARK: transactions and scripts
+
+    /// Why a transaction is refused as a whole. Once it has started, only `reserve` can fail one of its commands.
+    func memoryRefusal(of transaction: TransactionItem.Reader, _ all: Arguments, _ words: Arguments) -> String? {
+        let bound: Int = Command.growthFactorMax * (all.byteCountBound + all.count * MemoryBudget.overheadBytes)
+        if !budget.isExhausted && bound <= budget.nodeRemaining { return nil }
+        var (transaction, first, total) = (transaction, 0, 0)
+        for _ in 0..<transaction.commands {
+            let count: Int = transaction.next()
+            words.take(all.views, from: first, count: count)
+            first += count
+            guard case .command(let command) = table.resolve(words), command.growthFactor != 0 else { continue }
+            total += cost(of: command, words.views)
+            if let error = refusal(of: command, cost: total) { return error }
+        }
+        return nil
+    }
+
+    /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
+    /// its first write.
+    package func admitsScript(declaring flags: ScriptFlags?) -> Bool {
+        scriptHeldBytes = 0
+        scriptIgnoresMaxmemory = flags?.contains(.allowOOM) == true
+        guard !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return true }
+        return !refuse(budget.refusal, reply)
+    }
+
+    /// Admits a command that a script calls, or replies `OOM`. After its first write a script ignores `maxmemory`, so that it stays
+    /// atomic; the node budget is a hard limit.
+    package func admits(_ command: Command, _ words: Arguments.Views, inScriptThatWrote hasWritten: Bool, _ reply: ReplyWriter)
+        -> Bool
+    {
+        if hasWritten { scriptIgnoresMaxmemory = true }
+        // A note of each call, and each message, waits in memory until the script has ended (`Deliveries`).
+        scriptHeldBytes &+= 2 * MemoryBudget.overheadBytes
+        if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptHeldBytes += words[index].count } }
+        if scriptHeldBytes > budget.workBytes {
+            return !refuse(workError(needed: scriptHeldBytes, available: budget.workBytes), reply)
+        }
+        if command.growthFactor == 0 { return true }
+        let cost: Int = cost(of: command, words)
+        if !scriptIgnoresMaxmemory { return !refuses(command, cost: cost, reply) }
+        if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
+        return !refuse(budget.nodeError(needed: cost), reply)
+    }
+
+    /// The most memory that the Lua heap of a script may take.
+    package var scriptBytesMax: Int { min(scriptLimits.bytes, budget.workBytes) }
+
+    // MARK: commands that need much more than their arguments
+
+    /// The most bytes that the running command may add to the data.
+    package var growthBytesMax: Int {
+        let maxmemory: Int =
+            memory.limit == 0 || isInScript && scriptIgnoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
+        let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + Execution.overdraftBytes))
+        return max(small, min(maxmemory, budget.nodeRemaining))
+    }
+
+    /// Charges growth that the arguments don't show, before anything is written. False after `OOM` was replied.
+    ///
+    /// - Parameter bytes: must depend on the content of the data alone (`CollectionValue.estimatedBytes`).
+    package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
+        if clusterVersion < .fourth { return true }
+        let bytes: Int = bytes()
+        if bytes > growthBytesMax { return !refuse(growthError(needed: bytes), reply) }
+        budget.charged += bytes
+        return true
+    }
+
+    private func growthError(needed bytes: Int) -> String {
+        if bytes > budget.nodeRemaining { return budget.nodeError(needed: bytes) }
+        return "\(MemoryBudget.maxmemoryError) The command needs about \(MemoryBudget.text(bytes)) and may use "
+            + "\(MemoryBudget.text(growthBytesMax)); it was not executed."
+    }
+
+    /// Reserves what it takes to change a string in place and extend it to `byteCount` bytes. False after `OOM` was replied.
+    @inline(__always)
+    package func reserve(growing entry: StoredKey?, to byteCount: Int) -> Bool {
+        let count: Int = entry?.stringCount ?? 0
+        if count > Execution.smallGrowthBytes && !allowsCopy(of: max(count, byteCount)) { return false }
+        return byteCount <= count || reserve(byteCount - count)
+    }
+
+    /// A string that outgrows its allocation, or that a state file is still reading, is copied with a quarter to spare. Whether that
+    /// happens differs between replicas, so the copy must always fit.
+    private func allowsCopy(of byteCount: Int) -> Bool {
+        let (needed, free) = (byteCount + byteCount / 4, 2 * budget.workBytes + max(0, budget.nodeRemaining))
+        return needed <= free || !refuse(workError(needed: needed, available: free), reply)
+    }
+
+    /// Whether the running command may use this much temporary memory. False after `OOM` was replied.
+    package func allowsWork(_ bytes: @autoclosure () -> Int) -> Bool {
+        if budget.workBytes == MemoryBudget.unlimited { return true }
+        let bytes: Int = bytes()
+        return bytes <= budget.workBytes || !refuse(workError(needed: bytes, available: budget.workBytes), reply)
+    }
+
+    private func workError(needed: Int, available: Int) -> String {
+        "OOM the command needs about \(MemoryBudget.text(needed)) of temporary memory, and node \(budget.node) can spare "
+            + "\(MemoryBudget.text(available)); it was not executed"
+    }
+
+    /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
+    package var keepsReply: Bool { !isRead && (isInScript || isOnceAtWork) }
+
+    /// Ends a part of the reply that was built in a buffer of its own under `budget.workBytes`. False after `OOM` was replied.
+    package func fits(_ part: ByteBuffer) -> Bool {
+        if !part.endLimit() { return true }
+        reply.error(text: Execution.replyTooLarge(limit: budget.workBytes, wasExecuted: false))
+        return false
+    }
+
+    /// The error that replaces a reply longer than `limit`.
+    package static func replyTooLarge(limit: Int, wasExecuted: Bool) -> String {
+        "OOM the reply is larger than the \(MemoryBudget.text(limit)) of memory available for it"
+            + (wasExecuted ? "; the command was executed" : "; read the data in smaller parts")
+    }
+
+    // MARK: parameters
+
+    /// Sets the parameters. The old ceiling means nothing under a new limit or policy.
+    package func setMemoryParameters(_ parameters: MemoryParameters) {
+        let isNewLimit: Bool = parameters.limit != memory.limit || parameters.policy != memory.policy
+        memory = parameters
+        if isNewLimit { assumeNoData() }
+    }
+
+    /// Sets the most generous ceiling that can be right, until the leader has measured.
+    func assumeNoData() {
+        let emptyBytes: Int = keyspaces.count * Subtable.byteCount
+        let isUnlimited: Bool = memory.limit == 0 || memory.limit >= MemoryBudget.unlimited / 2
+        budget.maxmemoryCeiling = isUnlimited ? MemoryBudget.unlimited : budget.charged + memory.limit - emptyBytes
+    }
+}

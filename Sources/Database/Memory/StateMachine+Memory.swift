@@ -1,0 +1,37 @@
+import Base
+
+/// The leader's decisions about memory, as every replica applies them. Each names the term in which it was made: a deposed leader
+/// proposes its notices again, and by then its measurements are out of date.
+extension StateMachine {
+    /// Bytes that count towards `maxmemory`: `usedMemory` without what is about to be freed.
+    package var dataBytes: Int { execution.keyspaces.reduce(0) { $0 + $1.memoryBytes } }
+
+    private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }
+
+    /// `Notice.memoryBudget`.
+    func takeMemoryBudget(_ numbers: [UInt64]) {
+        guard numbers.count > 3, isCurrent(term: numbers[0]) else { return }
+        let ceiling: Int = execution.budget.maxmemoryCeiling
+        execution.budget.take(grant: numbers.dropFirst(3))
+        // CONFIG SET may have been in flight when the leader measured.
+        if numbers[1] != UInt64(execution.memory.limit) || numbers[2] != UInt64(execution.memory.policy.rawValue) {
+            execution.budget.maxmemoryCeiling = ceiling
+        }
+    }
+
+    /// `Notice.evict`.
+    func takeEvictions() {
+        guard arguments.count == 3, arguments[1].count == 8, isCurrent(term: arguments[1].integer(at: 0, as: UInt64.self)),
+            arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts
+        else { return }
+        let keys: ByteView = arguments[2]
+        for offset in stride(from: 0, to: keys.count, by: EvictedKey.byteCount) {
+            let key = EvictedKey(
+                database: Int(keys[offset]), hash: keys.integer(at: offset + 1, as: UInt64.self),
+                version: keys.integer(at: offset + 9, as: UInt64.self))
+            guard let entry = key.find(in: execution), entry.hasDeadline || !execution.memory.policy.isVolatile else { continue }
+            execution.evict(entry, in: execution.keyspaces[key.database])
+        }
+        execution.endCommand()
+    }
+}

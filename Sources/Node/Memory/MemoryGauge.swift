@@ -1,0 +1,65 @@
+import Base
+import Database
+
+/// What a driver measures of the process's memory, a few times a second.
+package struct MemorySample: Equatable, Sendable {
+    package var residentBytes: Int = 0
+    /// How much more the process may allocate under its own limits; nil without any.
+    package var privateFreeBytes: Int?
+    /// How much is left of what it shares with other processes: the machine's RAM or a cgroup.
+    package var sharedFreeBytes: Int?
+    /// Identifies what is shared. Nodes that report the same pool split it.
+    package var pool: UInt64 = 0
+
+    package init() {}
+}
+
+/// How much memory a node has, as it reports to its peers.
+struct MemoryReport: Equatable {
+    /// The most that the process can use; 0 if unknown.
+    var limitBytes: Int = 0
+    /// The size of the data at which only the reserve is left. Unlike free memory, it does not change with replication lag.
+    var dataLimitBytes: Int = 0
+    var pool: UInt64 = 0
+
+    /// Kept free for replies, scripts, state files and errors of estimation.
+    var reserveBytes: Int { limitBytes / 5 }
+
+    /// How much the data may still grow; negative within the reserve.
+    func availableBytes(data: Int) -> Int { dataLimitBytes - data }
+    func usedBytes(data: Int) -> Int { max(0, limitBytes - reserveBytes - availableBytes(data: data)) }
+
+    /// What one command may use temporarily. Buffers grow by doubling, so it takes up to twice as much for a moment.
+    func workBytes(data: Int) -> Int { max(MemoryReport.workBytesMin, (availableBytes(data: data) + reserveBytes) / 4) }
+    static let workBytesMin: Int = 1 << 20
+}
+
+/// Works out this node's `MemoryReport` from the driver's samples.
+///
+/// The resident size alone is not enough, because the allocator keeps freed memory: writes would never resume after a delete. So the gauge
+/// measures the overhead (resident less accounted bytes) when the accounted bytes peak, and treats what was freed since as reusable.
+struct MemoryGauge {
+    private(set) var report: MemoryReport = MemoryReport()
+    private var peak: (accounted: Int, resident: Int) = (0, 0)
+
+    /// - Parameters:
+    ///   - data: bytes of the state machine.
+    ///   - buffers: other accounted bytes: client and peer buffers, the log cache, the script engine.
+    ///   - nodesInPool: how many nodes share the sample's pool, this one included.
+    mutating func take(_ sample: MemorySample, data: Int, buffers: Int, nodesInPool: Int) {
+        guard let free = [sample.privateFreeBytes, sample.sharedFreeBytes.map { $0 / nodesInPool }].compactMap({ $0 }).min()
+        else {
+            report = MemoryReport()
+            return
+        }
+        let accounted: Int = data + buffers
+        if accounted >= peak.accounted { peak = (accounted, sample.residentBytes) }
+        // A process that grows although it has freed memory is fragmented: that memory is less reusable than assumed.
+        let fragmentation: Int = 3 * max(0, sample.residentBytes - peak.resident)
+        let estimate: Int = accounted + max(0, peak.resident - peak.accounted) + fragmentation
+        let used: Int = max(accounted, min(sample.residentBytes, estimate))
+        report.limitBytes = max(1, sample.residentBytes + free)
+        report.dataLimitBytes = max(0, report.limitBytes - report.reserveBytes - (used - data))
+        report.pool = sample.pool
+    }
+}

@@ -1,0 +1,65 @@
+import Base
+import Database
+
+/// The leader's decisions about memory: the budget for writes, and which keys to evict (docs/internals/memory.md). They go through the
+/// log, one round at a time, so that the next round sees the effect of the last.
+struct MemoryGovernor {
+    /// Keys in one round. Choosing them takes a few milliseconds.
+    private static let evictionsMax: Int = 4096
+
+    private var pool: EvictionPool = EvictionPool()
+    /// The number of the last proposed notice.
+    var proposedThrough: UInt64 = 0
+
+    /// The report of the node with the least memory in the best quorum; nil if that quorum has no known limit.
+    static func tightest(_ reports: [(node: NodeID, report: MemoryReport)], isQuorum: ((NodeID) -> Bool) -> Bool) -> (
+        node: NodeID, report: MemoryReport
+    )? {
+        func size(_ report: MemoryReport) -> Int { report.limitBytes == 0 ? .max : report.dataLimitBytes }
+        let ordered = reports.ordered {
+            size($0.report) != size($1.report) ? size($0.report) > size($1.report) : $0.node < $1.node
+        }
+        let last: Int? = ordered.indices.first { last in isQuorum { node in ordered[...last].contains { $0.node == node } } }
+        guard let tightest = last.map({ ordered[$0] }) ?? ordered.last, tightest.report.limitBytes != 0 else { return nil }
+        return tightest
+    }
+
+    /// The budget to propose; nil while the current one is close enough, so that an idle cluster writes nothing.
+    func budget(for machine: StateMachine, data: Int, tightest: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
+        let (current, parameters) = (machine.execution.budget, machine.execution.memory)
+        var wanted = MemoryBudget()
+        wanted.charged = current.charged
+        if (1..<MemoryBudget.unlimited / 2).contains(parameters.limit), EvictionPool.evictableCount(in: machine.execution) == 0 {
+            wanted.maxmemoryCeiling = current.charged + parameters.limit - data
+        }
+        if let (node, report) = tightest {
+            let available: Int = report.availableBytes(data: data)
+            // Charges are estimates. Granting half keeps the node safe when real growth is twice as large.
+            wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
+            wanted.workBytes = report.workBytes(data: data)
+            (wanted.node, wanted.nodeLimitBytes) = (Int(node.rawValue), report.limitBytes)
+            wanted.nodeUsedBytes = report.usedBytes(data: data)
+        }
+        func isClose(_ current: Int, _ wanted: Int) -> Bool {
+            if wanted <= 0 || current <= 0 { return wanted <= 0 && current <= 0 }
+            return abs(current - wanted) <= wanted / 4
+        }
+        let isCurrentClose: Bool =
+            isClose(current.maxmemoryRemaining, wanted.maxmemoryRemaining) && isClose(current.nodeRemaining, wanted.nodeRemaining)
+            && isClose(current.workBytes, wanted.workBytes)
+        return isCurrentClose ? nil : wanted
+    }
+
+    /// Appends the keys to evict, if the data is over `maxmemory` or close to what the nodes can hold.
+    mutating func chooseEvictions(
+        from machine: StateMachine, data: Int, tightest: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
+        into output: ByteBuffer
+    ) {
+        let target: Int = min(machine.execution.memory.limit, tightest.map { $0.dataLimitBytes / 10 * 9 } ?? .max)
+        if !machine.execution.memory.evicts || data <= target { return }
+        // A little more than needed, so that not every write is followed by an eviction entry.
+        let bytes: Int = data - target + min(target / 256, 256 << 10)
+        pool.choose(
+            bytes: bytes, countMax: MemoryGovernor.evictionsMax, from: machine.execution, at: time, random: &random, into: output)
+    }
+}
