@@ -372,7 +372,8 @@ extension Node {
     /// Without a leader for a while, commands are refused at the door: they are certainly not executed.
     package var isRefusingCommands: Bool {
         if isStuckWithoutRoom || group.isDiverged { return true }
-        guard let since = group.leaderlessSince else { return false }
+        // `leaderlessSince` is cleared only at the end of the turn in which a leader became known.
+        guard let since = group.leaderlessSince, group.leader == nil else { return false }
         return now.instant - since > options.noLeaderGrace
     }
 
