@@ -348,6 +348,11 @@ final class ScriptEngine {
             text.append("ERR the script was stopped after ")
             text.append(decimal: Int64(engine.limits.instructionsMax))
             text.append(" instructions, which is the limit")
+        case .exceeded(.memory) where isAtWork && engine.limits.bytesMax < host.execution.scriptLimits.bytes:
+            text.append(
+                text:
+                    "OOM the script was stopped: the nodes can spare only \(MemoryBudget.text(engine.limits.bytesMax)) for its Lua heap."
+            )
         case .exceeded(.memory):
             text.append("ERR the script was stopped when it had ")
             text.append(decimal: Int64(engine.limits.bytesMax))

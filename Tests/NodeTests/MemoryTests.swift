@@ -111,6 +111,12 @@ import Testing
         #expect(ask("SET new 2") == Self.overMaxmemory)
     }
 
+    @Test func oneKeyWithATTLDoesNotLetAPipelineExceedTheLimit() throws {
+        #expect(ask("SET t 1 EX 999\r\nCONFIG SET maxmemory 300000 maxmemory-policy volatile-lru") == "+OK\r\n+OK\r\n")
+        #expect(ask((0..<100).map { "SETRANGE k\($0) 20000 x" }.joined(separator: "\r\n")).contains("-OOM"))
+        #expect(try state().dataBytes < 330_000)
+    }
+
     /// The reads are served by a node that is gone when the keys are chosen, and so is the leader.
     @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func readsOnAnyNodeKeepKeysAfterAFailover(policy: String) throws {
         #expect(ask("CONFIG SET maxmemory-policy \(policy) maxmemory-samples 10") == "+OK\r\n")
@@ -228,7 +234,7 @@ import Testing
         limit(16)
         let reply = cluster.ask(
             "EVAL \"local long, t = string.rep('x', 50000), {} while true do \(body) end\" 0", follower, milliseconds: 200)
-        #expect(reply.hasPrefix("-OOM") || reply.hasPrefix("-ERR the script was stopped when it had"))
+        #expect(reply.hasPrefix("-OOM"))
         #expect(try state().dataBytes < 12 << 20)
         expectEqualReplicas()
     }
@@ -283,9 +289,10 @@ import Testing
     @Test func freedMemoryIsAvailableThoughTheProcessDoesNotShrink() {
         var gauge = MemoryGauge()
         #expect(available(&gauge, resident: 800, data: 700) == 0)
-        #expect(available(&gauge, resident: 800, data: 200) == 500)
-        #expect(available(&gauge, resident: 900, data: 300) == 100, "unless the process grows although it has freed memory")
+        #expect(available(&gauge, resident: 800, data: 200) == 250)
+        #expect(available(&gauge, resident: 900, data: 300) == 150)
         #expect(available(&gauge, resident: 350, data: 300) == 450)
+        #expect(available(&gauge, resident: 1200, data: 0) > 0, "an empty node accepts writes, however large it has grown")
     }
 
     @Test func nodesOnOneMachineSplitItsMemory() {

@@ -83,6 +83,13 @@ extension Simulation {
             for reply in replies { try noteDrawn(reply, [Array("EXEC".utf8)]) }
         case .selfCheck:
             if case .error(let text) = reply, String(decoding: text, as: UTF8.self).hasSuffix(SimulatedDisk.readError) { return }
+            // Here the node has found what the run planted.
+            if reply.isError("ERR Error trying to load the log: the state it gives differs"),
+                let machine = client.link?.machines[1],
+                divergence.affected.contains(machines[machine].id)
+            {
+                return
+            }
             let isRotten =
                 reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasRottenStateFile)
             if reply != .ok && !isRefusal(reply) && !reply.isError("ERR another ") && !reply.isError("ERR a state file ")

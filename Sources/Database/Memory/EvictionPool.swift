@@ -36,6 +36,21 @@ package struct EvictionPool {
         return (0..<Execution.databases).reduce(0) { $0 + evictableCount(execution.keyspaces[$1], execution.memory.policy) }
     }
 
+    /// About how many bytes the policy may evict; nil if it may evict every key and there is one.
+    package static func evictableBytes(in execution: Execution) -> Int? {
+        if evictableCount(in: execution) == 0 { return 0 }
+        if !execution.memory.policy.isVolatile { return nil }
+        return execution.databases.reduce(0) { sum, keyspace in
+            let (count, samples) = (keyspace.expiringCount, min(keyspace.expiringCount, 16))
+            let bytes: Int = (0..<samples).reduce(0) { $0 + size(of: keyspace.heap.entry(at: $1 * count / samples)) }
+            return sum + bytes * count / max(1, samples)
+        }
+    }
+
+    private static func size(of entry: StoredKey) -> Int {
+        StoredKey.allocatedBytes(entry.byteCount) + (entry.isString ? 0 : entry.collectionBytes)
+    }
+
     private static func evictableCount(_ keyspace: Keyspace, _ policy: EvictionPolicy) -> Int {
         policy.isVolatile ? keyspace.expiringCount : keyspace.count
     }
@@ -71,7 +86,7 @@ package struct EvictionPool {
                 else { continue }
                 chosen.insert(key.version)
                 key.append(to: output)
-                freed += StoredKey.allocatedBytes(entry.byteCount) + (entry.isString ? 0 : entry.collectionBytes)
+                freed += EvictionPool.size(of: entry)
                 break
             }
         }
@@ -85,9 +100,12 @@ package struct EvictionPool {
 
     /// Higher for a key that should go sooner. A candidate whose score has fallen was used since it was sampled.
     private static func score(_ entry: StoredKey, _ execution: Execution, at time: WallTime) -> Int {
-        switch execution.memory.policy {
-        case .allKeysLRU, .volatileLRU: execution.usage.idleSeconds(of: entry, at: time) - Int(time.microseconds / 1_000_000)
-        case .allKeysLFU, .volatileLFU: -execution.usage.frequency(of: entry, at: time)
+        // Among equals, the key that was written longer ago goes first.
+        let age: Int = Int(min(execution.changes &- entry.version, (1 << 24) - 1))
+        return switch execution.memory.policy {
+        case .allKeysLRU, .volatileLRU:
+            (execution.usage.idleSeconds(of: entry, at: time) - Int(time.microseconds / 1_000_000)) << 24 + age
+        case .allKeysLFU, .volatileLFU: age - execution.usage.frequency(of: entry, at: time) << 24
         case .volatileTTL: -Int(entry.deadline ?? .max)
         case .allKeysRandom, .volatileRandom, .noEviction: 0
         }

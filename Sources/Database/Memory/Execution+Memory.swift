@@ -125,7 +125,7 @@ extension Execution {
         let cost: Int = cost(of: command, words)
         if !scriptIgnoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
-        return !refuse(budget.nodeError(needed: cost), reply)
+        return !refuse(budget.scriptError, reply)
     }
 
     /// The most memory that the Lua heap of a script may take.
@@ -154,8 +154,8 @@ extension Execution {
 
     private func growthError(needed bytes: Int) -> String {
         if bytes > budget.nodeRemaining { return budget.nodeError(needed: bytes) }
-        return "\(MemoryBudget.maxmemoryError) The command needs about \(MemoryBudget.text(bytes)) and may use "
-            + "\(MemoryBudget.text(growthBytesMax)); it was not executed."
+        return "\(MemoryBudget.maxmemoryError) The command needs about \(MemoryBudget.text(bytes)), but only "
+            + "\(MemoryBudget.text(growthBytesMax)) are available; it was not executed."
     }
 
     /// Reserves what it takes to change a string in place and extend it to `byteCount` bytes. False after `OOM` was replied.

@@ -42,11 +42,19 @@ package struct MemoryBudget: Equatable, Sendable {
 
     func nodeError(needed: Int?) -> String {
         let need: String =
-            needed.map { "the command needs about \(MemoryBudget.text($0)) and may use \(MemoryBudget.text(nodeRemaining))" }
-            ?? "the rest is reserved"
-        return
-            "OOM node \(node) uses \(MemoryBudget.text(nodeUsedBytes)) of its \(MemoryBudget.text(nodeLimitBytes)) memory limit; "
-            + "\(need). The command was not executed. Delete data or add memory"
+            needed.map {
+                "the command needs about \(MemoryBudget.text($0)), but only \(MemoryBudget.text(nodeRemaining)) are available to it"
+            }
+            ?? "writes stop at 80 %"
+        return "\(nodeUsage); \(need). The command was not executed. Delete data or add memory."
+    }
+
+    var scriptError: String {
+        "\(nodeUsage), not counting this script, which has used up the memory available to it. Its earlier writes stay."
+    }
+
+    private var nodeUsage: String {
+        "OOM node \(node) uses \(MemoryBudget.text(nodeUsedBytes)) of its \(MemoryBudget.text(nodeLimitBytes)) memory limit"
     }
 
     /// An amount for messages, rounded up.

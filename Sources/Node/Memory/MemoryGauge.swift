@@ -37,7 +37,8 @@ struct MemoryReport: Equatable {
 /// Works out this node's `MemoryReport` from the driver's samples.
 ///
 /// The resident size alone is not enough, because the allocator keeps freed memory: writes would never resume after a delete. So the gauge
-/// measures the overhead (resident less accounted bytes) when the accounted bytes peak, and treats what was freed since as reusable.
+/// measures the overhead (resident less accounted bytes) when the accounted bytes peak, and treats the rest of the resident size as freed. Only half
+/// of that counts as available, because small gaps can't hold large values.
 struct MemoryGauge {
     private(set) var report: MemoryReport = MemoryReport()
     private var peak: (accounted: Int, resident: Int) = (0, 0)
@@ -54,11 +55,11 @@ struct MemoryGauge {
         }
         let accounted: Int = data + buffers
         if accounted >= peak.accounted { peak = (accounted, sample.residentBytes) }
-        // A process that grows although it has freed memory is fragmented: that memory is less reusable than assumed.
-        let fragmentation: Int = 3 * max(0, sample.residentBytes - peak.resident)
-        let estimate: Int = accounted + max(0, peak.resident - peak.accounted) + fragmentation
-        let used: Int = max(accounted, min(sample.residentBytes, estimate))
         report.limitBytes = max(1, sample.residentBytes + free)
+        // The cap ensures that a node without data accepts writes, whatever the resident size was at the peak.
+        let overhead: Int = min(max(0, peak.resident - peak.accounted), report.limitBytes / 4)
+        let freed: Int = max(0, min(sample.residentBytes, report.limitBytes) - accounted - overhead)
+        let used: Int = max(accounted, min(sample.residentBytes, report.limitBytes) - freed / 2)
         report.dataLimitBytes = max(0, report.limitBytes - report.reserveBytes - (used - data))
         report.pool = sample.pool
     }

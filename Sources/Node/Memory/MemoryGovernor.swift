@@ -29,8 +29,10 @@ struct MemoryGovernor {
         let (current, parameters) = (machine.execution.budget, machine.execution.memory)
         var wanted = MemoryBudget()
         wanted.charged = current.charged
-        if (1..<MemoryBudget.unlimited / 2).contains(parameters.limit), EvictionPool.evictableCount(in: machine.execution) == 0 {
-            wanted.maxmemoryCeiling = current.charged + parameters.limit - data
+        if (1..<MemoryBudget.unlimited / 2).contains(parameters.limit),
+            let evictable = EvictionPool.evictableBytes(in: machine.execution)
+        {
+            wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - evictable)
         }
         if let (node, report) = tightest {
             let available: Int = report.availableBytes(data: data)
@@ -55,7 +57,9 @@ struct MemoryGovernor {
         from machine: StateMachine, data: Int, tightest: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
         into output: ByteBuffer
     ) {
-        let target: Int = min(machine.execution.memory.limit, tightest.map { $0.dataLimitBytes / 10 * 9 } ?? .max)
+        // A burst of buffers must not empty the cache: below a quarter of the node's limit, writes are refused instead.
+        let capacity: Int = tightest.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
+        let target: Int = min(machine.execution.memory.limit, capacity)
         if !machine.execution.memory.evicts || data <= target { return }
         // A little more than needed, so that not every write is followed by an eviction entry.
         let bytes: Int = data - target + min(target / 256, 256 << 10)
