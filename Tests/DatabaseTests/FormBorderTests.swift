@@ -29,7 +29,8 @@ import Testing
     }
 
     private static func look(_ type: ValueType, _ size: Int) throws -> Look {
-        let subject = TestMachine()
+        // From version 4 on the head of a state holds the memory budget, whose length also changes with the size.
+        let subject = TestMachine(version: .third)
         // What can't be compressed, so that the length in a dump is the element's own.
         var random = RandomGenerator(seed: UInt64(size))
         let element = (0..<size).map { UInt8(truncatingIfNeeded: random.next()) | ($0 == 0 ? 0x80 : 0) }

@@ -50,7 +50,7 @@ extension KeyCommands {
             "OBJECT",
             [
                 "ENCODING <key>", "    The name of the encoding of the value at <key>.",
-                "FREQ <key>", "    The logarithmic access counter of <key>, under an LFU policy.",
+                "FREQ <key>", "    How often <key> is used, where that is counted.",
                 "IDLETIME <key>", "    Seconds since <key> was last used on this node.",
                 "REFCOUNT <key>", "    The number of references to the value at <key>.",
             ])
