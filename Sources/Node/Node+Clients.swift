@@ -245,7 +245,7 @@ extension Node {
         runLocal(command, connection)
         // Counted and shown when it is done: CONFIG RESETSTAT counts itself, and RESET is not shown to who monitors no more.
         countCommand(command)
-        if !monitors.isEmpty { feedMonitors(command, from: connection) }
+        if hasMonitors { feedMonitors(command, from: connection) }
         if let tracking = connection.tracking, !command.fullName.hasPrefix("client|") { noteCaching(tracking) }
         if statistics.errorReplies > errors || countErrorReply(connection, from: before) {
             statistics.commandCounts[command.index].failed += 1
@@ -277,7 +277,7 @@ extension Node {
 
     func noteCommand(_ connection: ClientConnection, _ command: Command) {
         countTaken(connection, command)
-        if !monitors.isEmpty { feedMonitors(command, from: connection) }
+        if hasMonitors { feedMonitors(command, from: connection) }
     }
 
     /// Counts a command that monitors are shown when it is carried out.
@@ -370,7 +370,7 @@ extension Node {
     }
 
     /// Without a leader for a while, commands are refused at the door: they are certainly not executed.
-    package var isRefusingCommands: Bool {
+    @inline(__always) package var isRefusingCommands: Bool {
         if isStuckWithoutRoom || group.isDiverged { return true }
         // `leaderlessSince` is cleared only at the end of the turn in which a leader became known.
         guard let since = group.leaderlessSince, group.leader == nil else { return false }

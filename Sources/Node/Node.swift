@@ -46,8 +46,13 @@ package final class Node {
     var paused: [ConnectionID] = []
     /// Connections in MONITOR, in the order in which they came.
     var monitors: OrderedSet<ConnectionID> = OrderedSet() {
-        didSet { group.machine.execution.deliveries.showsCalls = !monitors.isEmpty }
+        didSet {
+            hasMonitors = !monitors.isEmpty
+            group.machine.execution.deliveries.showsCalls = hasMonitors
+        }
     }
+    /// Every command asks, and asking the set costs some 90 instructions.
+    private(set) var hasMonitors: Bool = false
     /// Bytes of all commands that wait for EXEC.
     var queuedBytes = 0
     /// The transaction of a client of this node that is being carried out.
