@@ -267,8 +267,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             }
             nextProcessUpdate = now.instant + .milliseconds(1000)
         }
+        if now.instant >= nextRoomUpdate || handler.wantsDiskMeasurement, let room = disk.room {
+            deliver(.diskRoom(free: room.free, fileSystem: room.fileSystem))
+        }
         if now.instant >= nextRoomUpdate {
-            if let room = disk.room { deliver(.diskRoom(free: room.free, fileSystem: room.fileSystem)) }
             reportMemory()
             nextRoomUpdate = now.instant + .milliseconds(250)
         }

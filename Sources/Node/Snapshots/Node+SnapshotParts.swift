@@ -155,6 +155,9 @@ extension Node {
 
     // MARK: disk space
 
+    /// A part is starting. It must not be refused by a measurement from before the operator freed space.
+    package var wantsDiskMeasurement: Bool { partJobs.contains { $0.step == .state } }
+
     /// Drops stored parts, oldest first, until the disk has the space that snapshots must leave free. False if that is not enough.
     @discardableResult func keepReserveFromSnapshots() -> Bool {
         if room.fileSystem == 0 { return true }
