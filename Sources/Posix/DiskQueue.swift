@@ -8,7 +8,7 @@ package enum DiskMode: String, Sendable, CaseIterable {
     /// Async where it is to be had. Otherwise by measured time: inline on a fast disk, on a thread on a slow one, and changed
     /// when the disk changes. Always on a thread where io_submit blocks.
     case auto
-    /// The kernel, while the loop goes on (io_submit); needs direct writes. Falls back to `thread` where io_submit blocks.
+    /// The kernel, while the loop continues (io_submit); needs direct writes. Falls back to `thread` where io_submit blocks.
     case async
     /// The loop itself, at the end of its turn.
     case inline

@@ -37,7 +37,7 @@ package final class KeyUsage {
         policy.isLFU ? frequencyMark | minute(time) << 8 | initialCount : second(time)
     }
 
-    /// Counts a write under an LFU policy. The key's version stands in for a random number, so all nodes count alike.
+    /// Counts a write under an LFU policy. The key's version seeds the random number, so all nodes count alike.
     @inline(never)
     func countWrite(_ entry: StoredKey, _ stamp: ChangeStamp) {
         var random = RandomGenerator(seed: stamp.version)
