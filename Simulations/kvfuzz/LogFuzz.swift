@@ -217,7 +217,7 @@ struct BaseLog {
             files = disk.files
             try survey(disk)
         } catch {
-            check(false, "a sound log is accepted: \(error)")
+            unreachable("a sound log is accepted: \(error)")
         }
     }
 

@@ -36,6 +36,18 @@ package func check(
     if !condition() { checkFailed(message(), file: file, line: line) }
 }
 
+/// Stops the process at a point that correct code never reaches. `message` states the invariant, as for `check`.
+@inlinable @inline(__always)
+package func unreachable(_ message: StaticString, file: StaticString = #fileID, line: UInt = #line) -> Never {
+    checkFailed(message, file: file, line: line)
+}
+
+/// The same with an interpolated message.
+@inlinable @inline(__always) @_disfavoredOverload
+package func unreachable(_ message: String, file: StaticString = #fileID, line: UInt = #line) -> Never {
+    checkFailed(message, file: file, line: line)
+}
+
 /// The cold path of `check`, kept out of line so that the hot path is one compare and one jump.
 @inline(never) @usableFromInline
 func checkFailed(_ message: String, file: StaticString, line: UInt) -> Never {

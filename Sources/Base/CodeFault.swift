@@ -7,7 +7,7 @@
 package enum CodeFault {
     #if Simulation
         /// The name of the one that acts in this process; set before anything runs, and the simulator has one thread.
-        @exclusivity(unchecked) nonisolated(unsafe) private static var planted: StaticString = ""
+        nonisolated(unsafe) private static var planted: StaticString = ""
 
         @usableFromInline
         static func acts(_ name: StaticString) -> Bool {

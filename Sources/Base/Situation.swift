@@ -5,7 +5,7 @@
 package enum Situation {
     #if Simulation
         /// Of this process, which has one thread.
-        @exclusivity(unchecked) nonisolated(unsafe) private static var met: [StaticString] = []
+        nonisolated(unsafe) private static var met: [StaticString] = []
 
         @usableFromInline
         static func note(_ name: StaticString) {

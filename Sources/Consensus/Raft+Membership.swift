@@ -106,7 +106,7 @@ extension Raft {
     /// Notes the configuration in an entry that was appended. `followConfigurations` is to be called behind it.
     mutating func noteConfiguration(in entry: Entry) {
         guard let configuration = Configuration(payload: entry.payload) else {
-            return check(false, "an entry that changes the group holds a configuration")
+            unreachable("an entry that changes the group holds a configuration")
         }
         configurations.append(configuration, at: entry.index)
     }

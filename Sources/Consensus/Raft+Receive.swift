@@ -31,7 +31,7 @@ extension Raft {
         case .appendResponse, .heartbeatResponse, .installStateFileResponse: receiveAsLeader(message)
         case .readIndexRequest(let id): receiveReadIndexRequest(id, from: message.from)
         case .readIndexResponse(let id, let index, let wall): receiveReadGrant(id, index: index, wall: wall)
-        case .standing: check(false, "a member's standing is no matter of terms")
+        case .standing: unreachable("a member's standing is no matter of terms")
         }
     }
 
@@ -114,7 +114,7 @@ extension Raft {
         case .timeoutNow:
             receiveTimeoutNow()
         default:
-            check(false, "an election message is received as one")
+            unreachable("an election message is received as one")
         }
     }
 
@@ -131,7 +131,7 @@ extension Raft {
         case .readmission(let index):
             receiveReadmission(index, from: message.from)
         default:
-            check(false, "a leader's message is received as one")
+            unreachable("a leader's message is received as one")
         }
     }
 
@@ -146,7 +146,7 @@ extension Raft {
         case .installStateFileResponse(let index, let succeeded):
             receiveInstallResponse(index: index, succeeded: succeeded, from: position)
         default:
-            check(false, "a follower's answer is received as one")
+            unreachable("a follower's answer is received as one")
         }
     }
 

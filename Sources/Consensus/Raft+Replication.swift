@@ -116,8 +116,7 @@ extension Raft {
     private mutating func sendAppend(to position: Int, _ entries: [Entry]) {
         let previous = progress[position].nextIndex.previous
         guard let previousTerm = log.term(at: previous) else {
-            check(false, "an append begins inside of the log")
-            return
+            unreachable("an append begins inside of the log")
         }
         check(entries.first.map { $0.index == previous.next } ?? true, "an append begins with the next entry")
         let last = LogIndex(previous.rawValue + UInt64(entries.count))

@@ -74,7 +74,7 @@ extension Raft {
     mutating func acknowledgeWithheld() {
         guard mayAcknowledge, let index = withheld else { return }
         withheld = nil
-        guard role == .follower, let leader else { return check(false, "what is withheld is a leader's") }
+        guard role == .follower, let leader else { unreachable("what is withheld is a leader's") }
         promise(.appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)), to: leader, through: index)
     }
 

@@ -267,8 +267,7 @@ package struct Raft: Sendable {
     private mutating func emitCommitted() {
         guard handedIndex < commitIndex else { return }
         guard let entries = log.entries(from: handedIndex.next, through: commitIndex) else {
-            check(false, "entries that are not applied stay in memory")
-            return
+            unreachable("entries that are not applied stay in memory")
         }
         check(
             entries.first?.index == handedIndex.next && entries.last?.index == commitIndex,

@@ -8,7 +8,7 @@ extension SnapshotParticipant {
         check(peer != node && incarnation.rawValue > 0, "a link leads to another node's run")
         advance(now)
         learn([NodeRun(peer, incarnation)], except: peer)
-        guard let index = position(peer) else { return check(false, "a node that was learnt is known") }
+        guard let index = position(peer) else { unreachable("a node that was learnt is known") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
         peers[index].channelsOpened += 1
@@ -35,8 +35,7 @@ extension SnapshotParticipant {
     /// A frame is encoded for `peer`: counts it, and gives the colour for its header.
     package mutating func frameSent(to peer: NodeID) -> SnapshotID {
         guard let index = position(peer), peers[index].outgoing != nil else {
-            check(false, "frames are sent on open channels")
-            return colour
+            unreachable("frames are sent on open channels")
         }
         peers[index].outgoing?.sent += 1
         return colour

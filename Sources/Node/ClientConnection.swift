@@ -31,7 +31,7 @@ final class ClientConnection {
     let input = ByteBuffer(capacity: 16)
     var parser: RequestParser
     var version = RESPVersion.two
-    @exclusivity(unchecked) var login = Login()
+    var login = Login()
     /// The selected database, 0 ... 15.
     var database = 0
     var name: [UInt8] = []

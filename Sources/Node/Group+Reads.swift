@@ -34,8 +34,7 @@ extension Group {
 
     func readGranted(_ grant: RaftEffects.ReadGrant) {
         guard let position = reads.requested.firstIndex(where: { $0.id == grant.id }) else {
-            check(false, "a read is granted once, and only when it was asked for")
-            return
+            unreachable("a read is granted once, and only when it was asked for")
         }
         let batch = reads.requested.remove(at: position)
         batch.index = grant.index
@@ -101,7 +100,7 @@ extension Group {
     func serve(_ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch) {
         let (node, machine): (Node, StateMachine) = (node, machine)
         guard case .command(let command) = node.table.resolve(node.readArguments) else {
-            return check(false, "a read that was taken is a command")
+            unreachable("a read that was taken is a command")
         }
         check(resync == nil, "a state that is being replaced is not read")
         if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
@@ -143,7 +142,7 @@ extension Group {
         var reader = ByteReader(bytes)
         reader.offset = read.offset
         for _ in 0..<read.argumentCount {
-            guard let length = reader.variable() else { return check(false, "an encoded read is whole") }
+            guard let length = reader.variable() else { unreachable("an encoded read is whole") }
             arguments.append(offset: reader.offset, count: Int(length))
             reader.offset += Int(length)
         }

@@ -85,7 +85,7 @@ extension Group {
 
     /// Goes on with the read at work.
     func goOnReading() {
-        guard let read = suspendedRead else { return check(false, "a read goes on that was suspended") }
+        guard let read = suspendedRead else { unreachable("a read goes on that was suspended") }
         let machine = machine
         var start = 0
         machine.execution.notesUse = !read.connection.isNoTouch

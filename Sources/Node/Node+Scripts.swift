@@ -100,7 +100,7 @@ extension Node {
             if isRefusingCommands { return replyError(connection, group.refusal.description) }
             return group.endScript(script, for: connection)
         }
-        guard let read = group.suspendedRead else { return check(false, "a script is in the log, or reads") }
+        guard let read = group.suspendedRead else { unreachable("a script is in the log, or reads") }
         var start = 0
         machine.endReading { start = read.connection.output.count }
         group.endReading(read, from: start)

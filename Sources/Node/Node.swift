@@ -65,7 +65,7 @@ package final class Node {
     var slowLog = SlowLog()
     var access = NodeAccess()
     var activity = ActivityMonitor()
-    @exclusivity(unchecked) var answered = AnsweredCommands()
+    var answered = AnsweredCommands()
     var latencies = LatencyMonitor()
     /// The log write that is under way, and since when.
     var logWrite: (operation: UInt64, since: Instant)?
@@ -104,7 +104,7 @@ package final class Node {
     var links = NumberMap<PeerLink>()
 
     // Distributed snapshots (`Node+Snapshots`).
-    @exclusivity(unchecked) var participant: SnapshotParticipant
+    var participant: SnapshotParticipant
     var isCarryingOutSnapshotEffects = false
     var archive = SnapshotArchive()
     /// Parts and manifests on their way to the disk, and files that clients read: disk operation, connection, size.
@@ -168,7 +168,7 @@ package final class Node {
     var shutdown: ShutdownState?
     /// Since when another node reaches more of the others than this one, which leads (`Node+Reach`).
     var betterPlacedSince: Instant?
-    @exclusivity(unchecked) var memory: NodeMemory = NodeMemory()
+    var memory: NodeMemory = NodeMemory()
     /// Room on the disk (`Node+DiskRoom`), and what clients are refused for lack of it on too many nodes.
     var room = DiskRoom()
     var refusedForRoom = RoomRefusal.nothing

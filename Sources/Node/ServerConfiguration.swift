@@ -74,7 +74,7 @@ struct ServerConfiguration {
     /// Puts in what the node was started with.
     mutating func start(clientsMax: Int) {
         self.clientsMax = clientsMax
-        guard let position = position("maxclients") else { return check(false, "there is a limit on clients") }
+        guard let position = position("maxclients") else { unreachable("there is a limit on clients") }
         parameters[position].value = String(clientsMax)
         // The process has got descriptors for so many.
         parameters[position].kind = .integer(1...Int64(clientsMax))

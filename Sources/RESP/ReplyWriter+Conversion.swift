@@ -21,7 +21,7 @@ extension ReplyWriter {
         var parts = 0
         while offset < bytes.count {
             guard let end = bytes.firstIndex(of: ASCII.carriageReturn, from: offset) else {
-                return check(false, "a reply's lines have ends")
+                unreachable("a reply's lines have ends")
             }
             let text = bytes.slice(offset + 1, end - offset - 1)
             let line = bytes.slice(offset, end + 2 - offset)
@@ -66,8 +66,7 @@ extension ReplyWriter {
 
     private func length(_ text: ByteView) -> Int {
         guard let length = parseInteger(text) else {
-            check(false, "a reply's lengths are numbers")
-            return 0
+            unreachable("a reply's lengths are numbers")
         }
         return Int(length)
     }

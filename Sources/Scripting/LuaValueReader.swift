@@ -19,8 +19,7 @@ struct LuaValueReader {
     /// The next value. Replies of this store are whole, and not nested deep.
     mutating func next() throws(Failure) -> Value {
         guard let end = bytes.firstIndex(of: 0x0D, from: offset) else {
-            check(false, "a reply's lines have ends")
-            return .nil
+            unreachable("a reply's lines have ends")
         }
         let type = bytes[offset]
         let line = bytes.slice(offset + 1, end - offset - 1)
@@ -65,8 +64,7 @@ struct LuaValueReader {
             try parts.set(names.string, Value(heap.makeString(text.dropFirst(4))), heap)
             return try table(names.verbatim, Value(parts))
         default:
-            check(false, "a reply has a known type")
-            return .nil
+            unreachable("a reply has a known type")
         }
     }
 

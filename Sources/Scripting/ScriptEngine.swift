@@ -56,13 +56,13 @@ final class ScriptEngine {
 
     /// Of the run that has begun and is not over: the name of the function or the hash of the script, where its reply goes, and the database that
     /// was selected before. Set in place, as to hand them on costs a short script more than its own work.
-    @exclusivity(unchecked) private(set) var isAtWork = false
-    @exclusivity(unchecked) private(set) var isFunctionAtWork = false
-    @exclusivity(unchecked) private var label: [UInt8] = []
-    @exclusivity(unchecked) private var reply: ReplyWriter
-    @exclusivity(unchecked) private var database = 0
+    private(set) var isAtWork = false
+    private(set) var isFunctionAtWork = false
+    private var label: [UInt8] = []
+    private var reply: ReplyWriter
+    private var database = 0
     /// Runs that have begun.
-    @exclusivity(unchecked) private(set) var runCount: UInt64 = 0
+    private(set) var runCount: UInt64 = 0
     /// Work of a collection counts in a slice, too: as much as this for each of its steps.
     private static let collectionStep = 1 << 14
     /// To compile a byte takes as long as so many instructions.
@@ -83,7 +83,7 @@ final class ScriptEngine {
                 try engine.install(ScriptHost.loadLibrary(name), in: loadGlobals)
                 if let library = loadGlobals.get(engine.heap.makeString(name), engine.heap).table { engine.seal(library) }
             }
-        } catch { check(false, "an engine has its libraries") }
+        } catch { unreachable("an engine has its libraries") }
         for table in [engine.globals, functionGlobals, loadGlobals] { engine.seal(table) }
         variables = engine.declare(["KEYS", "ARGV"], in: engine.globals)
     }
@@ -357,7 +357,7 @@ final class ScriptEngine {
             text.append("ERR the script was stopped when it had ")
             text.append(decimal: Int64(engine.limits.bytesMax))
             text.append(" bytes, which is the limit")
-        case .finished, .paused, .waiting: check(false, "a run that has an error ended with one")
+        case .finished, .paused, .waiting: unreachable("a run that has an error ended with one")
         }
         return text
     }

@@ -183,7 +183,7 @@ extension Server {
 
     /// A connection was not made: the next address has its turn.
     func connectingEnded(_ node: NodeID, _ reason: String) {
-        guard let dial = dialler.dials[node] else { return check(false, "who is being connected to is being dialled") }
+        guard let dial = dialler.dials[node] else { unreachable("who is being connected to is being dialled") }
         var attempts = dial.attempts
         attempts.failures.append((attempts.address, reason))
         if let reason = connect(node, attempts, deadline: dial.deadline) { dialFailed(node, reason) }

@@ -77,7 +77,7 @@ extension Server {
         case .client(let connection, let isClosing): if !isClosing { deliver(.clientBytes(connection, bytes)) }
         case .peer(let link): deliver(.peerBytes(link, bytes))
         case .web(let request): webReceived(request, bytes)
-        case .none, .dial: check(false, "bytes come from connections that are open")
+        case .none, .dial: unreachable("bytes come from connections that are open")
         }
     }
 
@@ -96,14 +96,13 @@ extension Server {
         case .client(let connection, _): sendOutput(of: connection)
         case .peer(let link): sendOutput(of: link)
         case .web(let request): sendAnswer(request)
-        case .none, .dial: check(false, "only open connections wait for room")
+        case .none, .dial: unreachable("only open connections wait for room")
         }
     }
 
     package func connected(_ socket: SocketID) {
         guard case .dial(let node) = owner(of: socket) else {
-            check(false, "only a dialled socket connects")
-            return
+            unreachable("only a dialled socket connects")
         }
         dialler.connected(node, now.instant)
         let link = newLink(socket)
@@ -126,7 +125,7 @@ extension Server {
             deliver(.peerClosed(link))
         case .web(let request): web[request] = nil
         case .dial(let node): connectingEnded(node, reason ?? "the connection was closed")
-        case .none: check(false, "a socket ends once")
+        case .none: unreachable("a socket ends once")
         }
     }
 

@@ -196,7 +196,7 @@ package final class SocketBackend: NetworkBackend {
         guard let index = index(of: socket) else { return }
         let isBroken = bits & (coracle_epollerr() | coracle_epollhup()) != 0
         switch slots[index].role {
-        case .free: check(false, "a free slot has no current id")
+        case .free: unreachable("a free slot has no current id")
         case .listener: accept(index, sink: sink)
         case .notifier: sink.notified(slots[index].purpose)
         case .dialling: finishDialling(index, sink: sink)

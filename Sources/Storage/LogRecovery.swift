@@ -133,7 +133,7 @@ struct LogRecovery {
         guard let first = used.first?.header else { return }
         log.nextSequence = first.firstSequence
         for (position, file) in used.enumerated() {
-            guard let header = file.header else { return check(false, "a segment in use has a header") }
+            guard let header = file.header else { unreachable("a segment in use has a header") }
             if header.firstSequence < log.nextSequence {
                 throw .damaged(
                     file: file.name.text, offset: 0,
@@ -222,7 +222,7 @@ struct LogRecovery {
         while offset < end {
             let record = view.slice(offset, end - offset)
             guard let header = RecordHeader.decode(verified: record) else {
-                return check(false, "a verified record can be read")
+                unreachable("a verified record can be read")
             }
             do {
                 try deliver(header, header.payload(in: record), at: start + offset, visitor: &visitor)

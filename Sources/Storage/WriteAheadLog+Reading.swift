@@ -51,8 +51,7 @@ extension WriteAheadLog {
             let first = groups[slot].locations.location(of: from.rawValue)
         else { return nil }
         guard let segment = segments.first(where: { $0.number == first.segment }) else {
-            check(false, "entries lie in segments in use")
-            return nil
+            unreachable("entries lie in segments in use")
         }
         let start = first.offset & ~(LogFormat.blockBytes - 1)
         var end = first.offset
@@ -80,8 +79,7 @@ extension WriteAheadLog {
     /// - Throws: `damaged` when they are not what was written.
     package func entriesRead(number: UInt64, bytes: ByteView) throws(StorageError) -> EntriesRead {
         guard let position = reads.firstIndex(where: { $0.operation == number }) else {
-            check(false, "only reads that were asked for complete")
-            return EntriesRead(group: .first, from: .zero, entries: [])
+            unreachable("only reads that were asked for complete")
         }
         let read = reads.remove(at: position)
         var entries: [Entry] = []

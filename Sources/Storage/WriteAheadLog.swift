@@ -205,7 +205,7 @@ package final class WriteAheadLog {
 
     /// Has `event` reported when everything appended so far is durable.
     func acknowledge(_ event: Durable) {
-        guard let frame = building else { return check(false, "what is acknowledged was written") }
+        guard let frame = building else { unreachable("what is acknowledged was written") }
         frame.durable.append(event)
     }
 

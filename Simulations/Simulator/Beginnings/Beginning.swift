@@ -59,7 +59,7 @@ final class MemoryDirectory: RecoverySource {
             files[name]?.replaceSubrange(offset..<offset + bytes.count, with: bytes.array)
         case .rename(let from, let to): files[to] = files.removeValue(forKey: from)
         case .remove(let name): files[name] = nil
-        case .read: check(false, "a directory that is being made is not read")
+        case .read: unreachable("a directory that is being made is not read")
         case .extend(let name, let offset, let block):
             if offset == 0 { files[name.temporary] = [] }
             files[name.temporary]?.append(contentsOf: block.buffer.view.rawBuffer)

@@ -79,7 +79,7 @@ extension Simulation {
     /// What the restored state holds must fit what the clients saw: what was answered before the cut is in it, what was sent behind it is not,
     /// of the rest some may be. A strict cut is a point in real time; of another one the beginning and the end are known.
     private func judgeCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
-        guard let marks = recordMarks[manifest.id] else { return check(false, "a cut has records") }
+        guard let marks = recordMarks[manifest.id] else { unreachable("a cut has records") }
         for key in 0..<keys.count {
             guard let value = values[key] else {
                 throw Violation(

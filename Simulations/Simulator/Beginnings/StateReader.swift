@@ -26,8 +26,7 @@ struct StateReader {
         let reader = ReplyReader()
         reader.append(output.view)
         guard case .reply(let reply) = reader.next() else {
-            check(false, "a read has a reply")
-            return .null
+            unreachable("a read has a reply")
         }
         return reply
     }

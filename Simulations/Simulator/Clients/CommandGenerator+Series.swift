@@ -25,8 +25,7 @@ extension CommandGenerator {
         let name = String(decoding: words[0], as: UTF8.self)
         let full = "\(name)|\(words.count > 1 ? String(decoding: words[1], as: UTF8.self) : "")"
         guard let command = commands.first(where: { $0.fullName == name || $0.fullName == full }) else {
-            check(false, "a series is of commands that are drawn: \(name)")
-            return nil
+            unreachable("a series is of commands that are drawn: \(name)")
         }
         return Planned(command: command, words: words)
     }

@@ -143,7 +143,7 @@ package struct CommandGenerator: Sendable {
         case "$lat": words.append(degrees(85))
         case "$ms": words.append(upTo([50, 2_000, 1_000_000]))
         case "$s": words.append(upTo([2, 2, 10_000]))
-        default: check(false, "a form names what can be drawn: \(kind)")
+        default: unreachable("a form names what can be drawn: \(kind)")
         }
     }
 

@@ -133,7 +133,7 @@ extension Simulation {
             if options.planted == .readWithinScript, let between = balancesWithinScript { seen = between }
             try demandSum(seen, "client \(client.index) sees")
         case .committed:
-            guard let sight = client.bank.sight else { return check(false, "what was read is known until the reply") }
+            guard let sight = client.bank.sight else { unreachable("what was read is known until the reply") }
             client.bank.sight = nil
             statistics.transactions += 1
             if reply == .null {

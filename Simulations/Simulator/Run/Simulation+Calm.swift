@@ -66,7 +66,7 @@ extension Simulation {
     }
 
     func continueCalm() throws(Violation) {
-        guard var calm else { return check(false, "a calm is looked after while it lasts") }
+        guard var calm else { unreachable("a calm is looked after while it lasts") }
         for machine in machines where !calm.absent.contains(machine.index) && !machine.isUp && !machine.isGone {
             try start(machine)
         }

@@ -39,8 +39,7 @@ extension Simulation {
             if draw < weight { return kind }
             draw -= weight
         }
-        check(false, "a draw is below the sum of the weights")
-        return .crashNode
+        unreachable("a draw is below the sum of the weights")
     }
 
     private func strike(_ kind: FaultKind) throws(Violation) {

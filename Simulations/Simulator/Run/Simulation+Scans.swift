@@ -51,7 +51,7 @@ extension Simulation {
         case .scanRemoved(let numbers):
             try requireSuccess(reply)
             scan?.removed(numbers, at: time)
-        default: check(false, "the client that scans expects nothing else")
+        default: unreachable("the client that scans expects nothing else")
         }
     }
 

@@ -193,7 +193,7 @@ package final class Simulation {
 
     /// Lets the next event happen.
     func step() throws(Violation) {
-        guard let next = queue.next() else { return check(false, "something is always about to happen") }
+        guard let next = queue.next() else { unreachable("something is always about to happen") }
         check(next.time >= time, "time does not go back")
         time = next.time
         statistics.events += 1

@@ -106,8 +106,7 @@ enum Bits {
 
     private static func complement(_ source: ByteView, into target: UnsafeMutableRawBufferPointer) {
         guard let start = target.baseAddress, source.count == target.count else {
-            check(false, "a complement is as long as its source")
-            return
+            unreachable("a complement is as long as its source")
         }
         var index = 0
         while index <= source.count - 8 {

@@ -163,7 +163,7 @@ extension SortCommands {
                 return place < range.upperBound
             }
         default:
-            check(false, "only lists, sets and sorted sets are sorted")
+            unreachable("only lists, sets and sorted sets are sorted")
         }
         return elements
     }

@@ -34,8 +34,7 @@ extension StreamCommands {
             let key = arguments[request.keys + index]
             guard case .value(let value) = execution.write(StreamValue.self, at: key), let edit = value.edit(arguments[names])
             else {
-                check(false, "a group that was found is there")
-                return
+                unreachable("a group that was found is there")
             }
             let now = execution.nowMilliseconds
             var consumer = consumer(named: arguments[names + 1], in: edit.group, now: now, of: key, execution)

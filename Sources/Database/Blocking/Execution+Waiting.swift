@@ -121,7 +121,7 @@ extension Execution {
         let words = Arguments()
         guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: words), head.keys.upperBound <= words.count
         else {
-            return check(false, "the record of a waiting command can be read")
+            unreachable("the record of a waiting command can be read")
         }
         let group = head.needsKey ? Execution.group(in: words, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, deadline: deadline, byteCount: record.count)
@@ -186,15 +186,13 @@ extension Execution {
             return true
         }
         guard let record = record(.waiter, sequenceKey(waiter.sequence)) else {
-            check(false, "who waits has a record")
-            return true
+            unreachable("who waits has a record")
         }
         waitingWords.removeAll()
         waitingWords.append(record)
         var reader = ByteReader(waitingWords.view)
         guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: waitingArguments) else {
-            check(false, "the record of a waiting command can be read")
-            return true
+            unreachable("the record of a waiting command can be read")
         }
         item = StateMachine.Item(
             kind: .command, owner: waiter.client.owner, incarnation: waiter.client.incarnation, number: waiter.item,
@@ -257,7 +255,7 @@ extension Execution {
     /// The record of a waiting command has expired, and is gone.
     func waiterExpired(_ key: ByteView) {
         guard let waiter = waiters[key.integer(at: 0, as: UInt64.self).bigEndian] else {
-            return check(false, "who waited was known")
+            unreachable("who waited was known")
         }
         waiters.remove(waiter)
         answer(waiter) { $0.nullArray() }

@@ -128,11 +128,11 @@ extension Execution {
         if handovers.isEmpty { return }
         for (sequence, _) in handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else {
-                return check(false, "what is handed over has a record")
+                unreachable("what is handed over has a record")
             }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil else {
-                return check(false, "the record of a handover can be read")
+                unreachable("the record of a handover can be read")
             }
             handoverWords.removeAll()
             handoverWords.append(record)
@@ -153,12 +153,12 @@ extension Execution {
 
     private func takeBack(_ sequence: UInt64, of client: ClientReference, behind entry: LogIndex) {
         guard let record = record(.handover, sequenceKey(sequence)) else {
-            return check(false, "what is handed over has a record")
+            unreachable("what is handed over has a record")
         }
         var reader = ByteReader(record)
         guard ClientReference(&reader) != nil, let index = reader.integer(UInt64.self), let database = reader.integer(UInt8.self),
             let commands = reader.integer(UInt8.self)
-        else { return check(false, "the record of a handover can be read") }
+        else { unreachable("the record of a handover can be read") }
         if index <= entry.rawValue { return }
         handoverWords.removeAll()
         handoverWords.append(record.dropFirst(reader.offset))
@@ -174,7 +174,7 @@ extension Execution {
         for _ in 0..<commands {
             guard RecordedWords.read(&reader, into: waitingArguments),
                 case .command(let command) = table.resolve(waitingArguments)
-            else { return check(false, "what puts something back is a command") }
+            else { unreachable("what puts something back is a command") }
             answer.removeAll()
             call(command, waitingArguments.views, reply: ReplyWriter(answer))
             if answer.view.equals(ByteView(":0\r\n")) { return }

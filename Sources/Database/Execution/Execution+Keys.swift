@@ -28,8 +28,7 @@ extension Execution {
     /// Copies a key that is there with value and deadline to another name or database, whose old value is dropped.
     package func copy(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         guard let entry = keyspace.find(key) else {
-            check(false, "only a key that is there is copied")
-            return
+            unreachable("only a key that is there is copied")
         }
         let deadline: DeadlineChange = entry.deadline.map { .at($0) } ?? .none
         if let integer = entry.integer {

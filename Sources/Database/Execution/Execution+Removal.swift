@@ -15,8 +15,7 @@ extension Execution {
     /// Removes fields of the hash at a key whose deadlines have come, and the key with the last one.
     func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
         guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
-            check(false, "only a hash with deadlines has fields that expire")
-            return
+            unreachable("only a hash with deadlines has fields that expire")
         }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         keyspace.announce(entry, hash)

@@ -3,91 +3,83 @@ import RESP
 
 /// What a command's body sees and does everything through: its arguments, its reply, the selected database, the time and the
 /// random numbers of its log entry. One instance is reused for all commands of a state machine.
-///
-/// Its variables are not checked for overlapping access at run time (`@exclusivity(unchecked)`, here and in the keyspace): the
-/// checks were a third of a SET's instructions, and nothing here or in the bodies holds an access across a call.
-///
-/// Its references to what others own for as long as a command runs (the table its commands, `keyspaces` its databases, the caller the
-/// arguments) are not counted: counting them was a third of the time of a short command.
-///
-/// A body either replies an error and changes nothing, or does all of its work: it checks everything first.
 @usableFromInline package final class Execution {
     /// Databases of a group.
     package static let databases = 16
 
     /// The command's words; the name is at 0, and a subcommand's at 1.
-    @exclusivity(unchecked) package internal(set) var arguments: Arguments.Views
+    package internal(set) var arguments: Arguments.Views
     /// Where the reply goes (or is dropped, on nodes that don't have the connection).
-    @exclusivity(unchecked) package internal(set) var reply: ReplyWriter
+    package internal(set) var reply: ReplyWriter
     /// The command that is carried out.
-    @exclusivity(unchecked) package internal(set) unowned(unsafe) var command: Command
+    package internal(set) unowned(unsafe) var command: Command
     /// The selected database.
-    @exclusivity(unchecked) private var selected: Unmanaged<Keyspace>
+    private var selected: Unmanaged<Keyspace>
     /// The seed of all hashes.
     package let seed: UInt64
     /// Its number.
-    @usableFromInline @exclusivity(unchecked) package internal(set) var database = 0
+    @usableFromInline package internal(set) var database = 0
     /// All databases by number, and behind them the keyspace of the system records.
-    @exclusivity(unchecked) package internal(set) var keyspaces: [Keyspace]
+    package internal(set) var keyspaces: [Keyspace]
     /// The state machine's time: of the entry, or for a read of the last entry applied. What is due by it is gone.
-    @exclusivity(unchecked) package internal(set) var now = WallTime(microseconds: 0)
+    package internal(set) var now = WallTime(microseconds: 0)
     /// The time that remaining lifetimes are reckoned from: `now`, or later for a read.
-    @exclusivity(unchecked) package var observedTime = WallTime(microseconds: 0)
+    package var observedTime = WallTime(microseconds: 0)
     /// The time that TIME reports.
-    @exclusivity(unchecked) package var clock: CommandClock = CommandClock()
+    package var clock: CommandClock = CommandClock()
     /// Random numbers of the entry's seed (for a read: of the reading node's).
-    @exclusivity(unchecked) package var random = RandomGenerator(seed: 0)
+    package var random = RandomGenerator(seed: 0)
     /// When collections leave their small form: configuration that is part of the replicated state.
-    @exclusivity(unchecked) package var limits = CollectionLimits()
+    package var limits = CollectionLimits()
     /// `maxmemory` and eviction, and how much the data may still grow. Replicated.
-    @exclusivity(unchecked) package internal(set) var memory: MemoryParameters = MemoryParameters() {
+    package internal(set) var memory: MemoryParameters = MemoryParameters() {
         didSet { usage.follow(memory) }
     }
-    @exclusivity(unchecked) package internal(set) var budget: MemoryBudget = MemoryBudget()
+    package internal(set) var budget: MemoryBudget = MemoryBudget()
     /// Whether the running script has `allow-oom` or has written already.
-    @exclusivity(unchecked) var scriptIgnoresMaxmemory: Bool = false
+    var scriptIgnoresMaxmemory: Bool = false
     /// What the calls of the running script keep in memory until it ends.
-    @exclusivity(unchecked) var scriptHeldBytes: Int = 0
+    var scriptHeldBytes: Int = 0
     /// Commands refused with `OOM`. Unlike `statistics`, no client resets it.
-    @exclusivity(unchecked) var memoryRefusalCount: UInt64 = 0
+    var memoryRefusalCount: UInt64 = 0
     /// How many of `changes` only cached a script. Meaningful only as a difference within one item.
-    @exclusivity(unchecked) var scriptCacheChanges: UInt64 = 0
+    var scriptCacheChanges: UInt64 = 0
     package let usage: KeyUsage = KeyUsage()
     /// Bugs that were planted.
-    @exclusivity(unchecked) package var faults: ExecutionFaults = []
+    package var faults: ExecutionFaults = []
     /// Whether only reading is allowed.
-    @exclusivity(unchecked) package internal(set) var isRead = false
+    package internal(set) var isRead = false
     /// Whether a read notes that the key is used; not for a connection that said CLIENT NO-TOUCH. The node's own.
-    @exclusivity(unchecked) package var notesUse = true
+    package var notesUse = true
     /// Changes made to keys since the state began; the newest key version.
-    @exclusivity(unchecked) package internal(set) var changes: UInt64 = 0
+    package internal(set) var changes: UInt64 = 0
     /// This node's figures for INFO.
-    @exclusivity(unchecked) package var statistics = DatabaseStatistics()
+    package var statistics = DatabaseStatistics()
     /// Whether the end of an entry removes keys that are due (DEBUG SET-ACTIVE-EXPIRE). Replicated.
-    @exclusivity(unchecked) package var removesExpiredKeys = true
+    package var removesExpiredKeys = true
     /// The item of the log that is carried out.
-    @exclusivity(unchecked) package internal(set) var item = StateMachine.Item()
+    package internal(set) var item = StateMachine.Item()
     /// Whether the command at work may wait for data: not within another one, and not when it is tried again.
-    @exclusivity(unchecked) var mayWait = false
+    var mayWait = false
     /// Whether the command that was carried out last waits.
-    @exclusivity(unchecked) var isWaiting = false
+    var isWaiting = false
     /// Who is to hear of changed keys (`noteChange`).
-    @exclusivity(unchecked) var observers: Observers = []
+    var observers: Observers = []
     @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
     var audit: ChangeAudit?
     /// The entry of the log that is carried out.
-    @exclusivity(unchecked) package var entryIndex = LogIndex.zero
+    package var entryIndex = LogIndex.zero
     /// Its `CommandBatch` format.
-    @exclusivity(unchecked) var entryFormat: UInt8 = CommandBatch.version
+    var entryFormat: UInt8 = CommandBatch.version
     /// Who waits for data.
     package let waiters: WaitingLines
     /// What was taken out for clients that have not got it yet.
     let handovers = Handovers()
     /// A command that waits is tried again; whether it found nothing.
-    @exclusivity(unchecked) package var isTriedAgain = false
-    @exclusivity(unchecked) var waitsOn = false
+    package var isTriedAgain = false
+    var waitsOn = false
     /// The number of what the command that was carried out last hands over to its client; 0 for nothing.
-    @exclusivity(unchecked) var handover: UInt64 = 0
+    var handover: UInt64 = 0
     /// Words of the waiting command at work, and of a handover.
     let waitingWords = ByteBuffer(capacity: 256)
     let waitingArguments = Arguments()
@@ -97,67 +89,67 @@ import RESP
     /// The key of a watch's record.
     let watchName = ByteBuffer(capacity: 64)
     /// The replies that KV.ONCE repeats.
-    @exclusivity(unchecked) var onceWindow = OnceWindow()
-    @exclusivity(unchecked) var userOnceWindows: UserOnceWindows = UserOnceWindows()
-    @exclusivity(unchecked) var onceLimits = OnceLimits()
+    var onceWindow = OnceWindow()
+    var userOnceWindows: UserOnceWindows = UserOnceWindows()
+    var onceLimits = OnceLimits()
     /// Words and reply of the command that is carried out once.
     let onceArguments = Arguments()
     let onceReply = ByteBuffer(capacity: 64)
-    @exclusivity(unchecked) var onceForm = OnceForm.shaped
-    @exclusivity(unchecked) var onceAtWork: OnceID?
+    var onceForm = OnceForm.shaped
+    var onceAtWork: OnceID?
     var isOnceAtWork: Bool { onceAtWork != nil }
     /// Which keyspace events are wanted (`notify-keyspace-events`). Replicated.
-    @usableFromInline @exclusivity(unchecked) package var notified: KeyspaceEventKinds = []
+    @usableFromInline package var notified: KeyspaceEventKinds = []
     /// Those of the command at work.
     @usableFromInline package let events = KeyspaceEvents()
     /// Scripts that EVALSHA finds, and what runs them.
-    @exclusivity(unchecked) package var scripts = ScriptShelf()
-    @exclusivity(unchecked) package internal(set) var scriptRunner: (any ScriptRunner)?
+    package var scripts = ScriptShelf()
+    package internal(set) var scriptRunner: (any ScriptRunner)?
     /// What a script may take. Replicated.
-    @exclusivity(unchecked) package var scriptLimits = ScriptLimits()
+    package var scriptLimits = ScriptLimits()
     /// Instructions that scripts may go on for before they are suspended. The node's own: no result depends on it.
-    @exclusivity(unchecked) package var scriptSlice = Int.max
-    @exclusivity(unchecked) package var scriptMeter = ScriptMeter()
+    package var scriptSlice = Int.max
+    package var scriptMeter = ScriptMeter()
     /// What the log says of the script at work.
-    @exclusivity(unchecked) package var scriptOrders = ScriptOrders()
+    package var scriptOrders = ScriptOrders()
     /// Planted: scripts read this clock, which is not the log's.
-    @exclusivity(unchecked) package var plantedClock: WallTime?
+    package var plantedClock: WallTime?
     /// A script stands still in the middle of its work, and with it all that follows it, innermost first.
-    @exclusivity(unchecked) package var isSuspended = false
-    @exclusivity(unchecked) var continuations: [() -> Void] = []
+    package var isSuspended = false
+    var continuations: [() -> Void] = []
     /// What other clients are to be told.
     package let deliveries = Deliveries()
     /// Who listens to what.
-    @exclusivity(unchecked) package var subscriptions: SubscriptionIndex
+    package var subscriptions: SubscriptionIndex
     /// Which messages are kept for subscribers that come back.
-    @exclusivity(unchecked) var history: MessageHistory
+    var history: MessageHistory
     /// Replicated.
-    @exclusivity(unchecked) package var historyLimits = HistoryLimits()
+    package var historyLimits = HistoryLimits()
     let historyRecord = ByteBuffer(capacity: 64)
     /// Who can come back, where those who are gone have been, and what the runs with such clients have got.
-    @exclusivity(unchecked) var listenerNames = ListenerNames()
-    @exclusivity(unchecked) var namedSubscriptions: NamedSubscriptions = NamedSubscriptions()
-    @exclusivity(unchecked) var departureCount = 0
-    @exclusivity(unchecked) var listeningRuns: [NodeID: ListeningRun] = [:]
+    var listenerNames = ListenerNames()
+    var namedSubscriptions: NamedSubscriptions = NamedSubscriptions()
+    var departureCount = 0
+    var listeningRuns: [NodeID: ListeningRun] = [:]
     let returnName = ByteBuffer(capacity: 64)
     /// Which channels' messages do not go through the log. Replicated.
-    @exclusivity(unchecked) var volatilePatterns: [[UInt8]] = []
+    var volatilePatterns: [[UInt8]] = []
     /// By which names clients of Sentinel know the cluster.
-    @exclusivity(unchecked) var sentinelNames = SentinelNames.first
-    @exclusivity(unchecked) package var access: AccessState
+    var sentinelNames = SentinelNames.first
+    package var access: AccessState
     /// The key of the subscription's record that is looked for.
     let subscriptionName = ByteBuffer(capacity: 64)
     /// The key of the system record that is looked for.
     let recordName = ByteBuffer(capacity: 64)
     let sequenceName = ByteBuffer(capacity: 16)
     /// Counts of HyperLogLogs that this node need not work out again. Not replicated.
-    @exclusivity(unchecked) package var hyperLogLogCounts = HyperLogLogCounts()
+    package var hyperLogLogCounts = HyperLogLogCounts()
     /// For texts of numbers and other short-lived bytes.
     package let scratch = ByteBuffer()
     /// The table that commands were resolved with.
-    @exclusivity(unchecked) package internal(set) var table: CommandTable
+    package internal(set) var table: CommandTable
     /// By which rules the log is carried out.
-    @exclusivity(unchecked) package internal(set) var clusterVersion = ClusterVersion.newest
+    package internal(set) var clusterVersion = ClusterVersion.newest
     /// Before the first command.
     private let noArguments = Arguments()
     /// What was dropped and is freed in steps.
@@ -484,8 +476,7 @@ import RESP
     /// Notes that a collection has changed itself in place; deletes the key when nothing is left in it.
     package func changed(_ value: CollectionValue, at key: ByteView) {
         guard let entry = value.entry else {
-            check(false, "a changed collection is in the keyspace")
-            return
+            unreachable("a changed collection is in the keyspace")
         }
         check(entry.key.equals(key), "the changed collection is the key's")
         if value.count == 0 && !value.staysEmpty {
@@ -503,8 +494,7 @@ import RESP
     /// does not see.
     package func changedAside(_ value: CollectionValue, at key: ByteView) {
         guard let entry = value.entry, entry.key.equals(key) else {
-            check(false, "a changed collection is in the keyspace")
-            return
+            unreachable("a changed collection is in the keyspace")
         }
         let stamp = stamp()
         selected._withUnsafeGuaranteedRef { $0.changedAside(entry, value, stamp: stamp) }

@@ -132,8 +132,7 @@ struct SyntaxParsing {
             if argument.kind == .block { argument.name = keyword.lowercased() }
             return argument
         default:
-            check(false, "a syntax text has a name, a keyword or a bracket here")
-            return ArgumentSyntax(name: "", kind: .string)
+            unreachable("a syntax text has a name, a keyword or a bracket here")
         }
     }
 

@@ -8,11 +8,11 @@ import Base
 /// (`Execution.changed(_:at:)` does it). Streams alone stay (`staysEmpty`).
 @usableFromInline package class CollectionValue {
     /// Bytes that the keyspace has counted for this value; kept by `Keyspace` alone.
-    @exclusivity(unchecked) final var accountedBytes = 0
+    final var accountedBytes = 0
     /// The entry whose value this is; nil outside of the keyspace. Kept by `Keyspace` alone.
-    @exclusivity(unchecked) final var entry: StoredKey?
+    final var entry: StoredKey?
     /// Whether `OpenValues` has it on its list, and with it the reference that is the entry's otherwise.
-    @exclusivity(unchecked) final var isOpen = false
+    final var isOpen = false
 
     package init() {}
 
@@ -21,14 +21,12 @@ import Base
 
     /// The type; the same for all instances of a subclass.
     package class var type: ValueType {
-        check(false, "a collection says its type")
-        return .string
+        unreachable("a collection says its type")
     }
 
     /// Number of elements (fields of a hash, members of a set, entries of a stream). In constant time.
     package var count: Int {
-        check(false, "a collection counts its elements")
-        return 0
+        unreachable("a collection counts its elements")
     }
 
     /// Whether the key stays when the last element goes.
@@ -40,8 +38,7 @@ import Base
     /// Bytes of memory that the value takes, its own object included, in constant time. An estimate that goes up and
     /// down with what is really allocated.
     package var memoryBytes: Int {
-        check(false, "a collection accounts for its memory")
-        return 0
+        unreachable("a collection accounts for its memory")
     }
 
     /// Whether the value is a page and nothing else, which can stand in the entry by itself (`OpenValues`).
@@ -49,36 +46,31 @@ import Base
 
     /// Gives the page away, with the count of owners that the value had in it. Only of a value that is a bare page.
     func giveUpPage() -> Page {
-        check(false, "only a value that is a bare page gives it up")
-        return .none
+        unreachable("only a value that is a bare page gives it up")
     }
 
     /// Takes over a page that was given up by a value of the same type. Only of a value without a page.
-    func take(_ page: Page) { check(false, "only a value that can be a bare page takes one over") }
+    func take(_ page: Page) { unreachable("only a value that can be a bare page takes one over") }
 
     /// What OBJECT ENCODING answers.
     package var encodingName: StaticString {
-        check(false, "a collection names its encoding")
-        return "none"
+        unreachable("a collection names its encoding")
     }
 
     /// The digest of the content, which must not depend on layout: equal content in equal order (where there is one)
     /// gives equal digests.
     package func digest(seed: UInt64) -> Digest {
-        check(false, "a collection has a digest")
-        return Digest()
+        unreachable("a collection has a digest")
     }
 
     /// An independent copy, for COPY.
     package func copy() -> CollectionValue {
-        check(false, "a collection can be copied")
-        return self
+        unreachable("a collection can be copied")
     }
 
     /// Whether a copy still has all its pages in common with the value that it was made of: nothing was changed since.
     func sharesContent(with other: CollectionValue) -> Bool {
-        check(false, "a collection compares its pages")
-        return false
+        unreachable("a collection compares its pages")
     }
 
     /// Frees a part of the content of a value that nobody uses any more, of up to `budget` elements, and lowers the budget by

@@ -14,11 +14,11 @@ final class ExpiryHeap {
     }
 
     /// The elements, in pages so that growing copies none of them.
-    @exclusivity(unchecked) private var pages: [UnsafeMutablePointer<Element>] = []
+    private var pages: [UnsafeMutablePointer<Element>] = []
     /// Keys with a deadline.
-    @exclusivity(unchecked) private(set) var count = 0
+    private(set) var count = 0
     /// Sum of all deadlines, for the average time to live. Wraps; only the difference from `count` times now matters.
-    @exclusivity(unchecked) private(set) var deadlineSum: Int64 = 0
+    private(set) var deadlineSum: Int64 = 0
 
     /// Elements of a page. Small, because the first key with a TTL allocates one and it counts towards `maxmemory`.
     private static let pageElements = 128

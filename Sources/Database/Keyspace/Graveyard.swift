@@ -11,11 +11,11 @@ package final class Graveyard {
         var bytes: Int
     }
 
-    @exclusivity(unchecked) private var tables: [Table] = []
-    @exclusivity(unchecked) private var collections: [CollectionValue] = []
+    private var tables: [Table] = []
+    private var collections: [CollectionValue] = []
 
     /// Bytes that are still to be freed.
-    @exclusivity(unchecked) private(set) var pendingBytes = 0
+    private(set) var pendingBytes = 0
 
     /// Collections with fewer elements are freed at once.
     static let collectionCountMin = 256

@@ -13,8 +13,7 @@ extension Keyspace {
     /// Takes the entry in `slot` out of table and heap; the caller owns it then.
     func detach(_ location: Location, slot: Int, hash: UInt64) -> StoredKey {
         guard let entry = location.subtable.entry(at: slot) else {
-            check(false, "only a filled slot is emptied")
-            return StoredKey.allocate(key: .empty, type: .string, flags: [], capacity: 0, usage: 0)
+            unreachable("only a filled slot is emptied")
         }
         check(count > 0, "a keyspace with an entry counts it")
         if entry.hasDeadline { heap.remove(entry) }

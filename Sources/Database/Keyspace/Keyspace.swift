@@ -14,19 +14,19 @@ package final class Keyspace {
     /// The hash's seed; part of the replicated state, the same for all databases of a group.
     package let seed: UInt64
     /// Keys, those that are expired but not yet removed included.
-    @exclusivity(unchecked) package internal(set) var count = 0
+    package internal(set) var count = 0
     /// Bytes of entries and collections as the allocator counts them, tables apart.
-    @exclusivity(unchecked) var entryBytes = 0
+    var entryBytes = 0
     /// Deadlines, soonest first.
-    @exclusivity(unchecked) var heap = ExpiryHeap()
+    var heap = ExpiryHeap()
     /// Hashes that have fields with deadlines, by their soonest one; nil until there is the first.
-    @exclusivity(unchecked) var fieldDeadlines: SortedSetValue?
+    var fieldDeadlines: SortedSetValue?
     /// `1 << directoryDepth` words: a subtable's address, its depth in the upper 16 bits.
-    @exclusivity(unchecked) var directory: UnsafeMutablePointer<UInt64>
+    var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.
-    @exclusivity(unchecked) var directoryDepth = 0
+    var directoryDepth = 0
     /// Subtables of each depth.
-    @exclusivity(unchecked) var subtablesOfDepth = [Int](repeating: 0, count: 49)
+    var subtablesOfDepth = [Int](repeating: 0, count: 49)
     /// Where what is dropped goes to be freed in steps.
     let graveyard: Graveyard
     /// Which small collections the command at work has opened.
@@ -38,7 +38,7 @@ package final class Keyspace {
     /// Its number among the keyspaces of the group, which stays when databases are swapped.
     let identity: Int
     /// An entry with this version or an older one may still be needed by an open record; 0 where none is open.
-    @exclusivity(unchecked) var recordedVersion: UInt64 = 0
+    var recordedVersion: UInt64 = 0
 
     /// Deepest directory that is allowed: 2^40 subtables are more than any memory holds.
     static let depthMax = 40
@@ -70,8 +70,7 @@ package final class Keyspace {
 
     static func subtable(_ word: UInt64) -> Subtable {
         guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(word & 0xFFFF_FFFF_FFFF)) else {
-            check(false, "every place of the directory has a subtable")
-            return Subtable.allocate(depth: 0)
+            unreachable("every place of the directory has a subtable")
         }
         return Subtable(pointer: pointer)
     }

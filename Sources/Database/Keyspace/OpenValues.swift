@@ -17,10 +17,10 @@ final class OpenValues {
     }
 
     /// The value that was opened first, and the others: most commands open one.
-    @exclusivity(unchecked) private var first: Open?
-    @exclusivity(unchecked) private var others: [Open] = []
+    private var first: Open?
+    private var others: [Open] = []
     /// An object of each type without a page, where there is one. This has a reference to it.
-    @exclusivity(unchecked) private var idle: InlineArray<6, Unmanaged<CollectionValue>?> = .init(repeating: nil)
+    private var idle: InlineArray<6, Unmanaged<CollectionValue>?> = .init(repeating: nil)
 
     deinit {
         close()
@@ -35,8 +35,7 @@ final class OpenValues {
         case .sortedSet: return SortedSetValue(page: .none)
         case .hash: return HashValue(page: .none)
         case .string, .stream:
-            check(false, "only a collection that can be a bare page has an object around it")
-            return ListValue(page: .none)
+            unreachable("only a collection that can be a bare page has an object around it")
         }
     }
 

@@ -42,8 +42,7 @@ import Base
     /// The value's type.
     package var type: ValueType {
         guard let type = ValueType(rawValue: UInt8(truncatingIfNeeded: word & 0xF)) else {
-            check(false, "an entry has a known type")
-            return .string
+            unreachable("an entry has a known type")
         }
         return type
     }

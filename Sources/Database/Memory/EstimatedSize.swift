@@ -41,7 +41,7 @@ extension CollectionValue {
         case let stream as StreamValue:
             stream.forEachNode { bytes += $0.elements.count }
             stream.forEachGroup { bytes += ($0.pendingCount + $0.consumerCount + 1) * 2 * MemoryBudget.overheadBytes }
-        default: check(false, "every type of collection has an estimated size")
+        default: unreachable("every type of collection has an estimated size")
         }
         return bytes
     }

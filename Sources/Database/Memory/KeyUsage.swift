@@ -18,9 +18,9 @@ package final class KeyUsage {
     /// Further reads are not reported until the queue was taken.
     package static let queueBytesMax: Int = 8192 * readBytes
 
-    @exclusivity(unchecked) private var parameters: MemoryParameters = MemoryParameters()
+    private var parameters: MemoryParameters = MemoryParameters()
     private let reads: ByteBuffer = ByteBuffer(capacity: 16)
-    @exclusivity(unchecked) private var random: RandomGenerator = RandomGenerator(seed: 0)
+    private var random: RandomGenerator = RandomGenerator(seed: 0)
 
     func follow(_ parameters: MemoryParameters) { self.parameters = parameters }
 

@@ -9,7 +9,7 @@ import Base
         var key: Range<Int>
     }
 
-    @exclusivity(unchecked) private(set) var list: [Event] = []
+    private(set) var list: [Event] = []
     private let keys = ByteBuffer()
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }

@@ -18,7 +18,7 @@ struct SubscriptionRecords: SystemTable {
             guard let code = reader.integer(UInt8.self), let kind = TopicKind(rawValue: code),
                 let client = ClientReference(&reader),
                 let name = reader.bytes(reader.remaining)
-            else { return check(false, "a subscription's record can be read") }
+            else { unreachable("a subscription's record can be read") }
             _ = execution.subscriptions.add(kind, name, client)
         }
     }

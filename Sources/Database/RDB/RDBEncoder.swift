@@ -36,7 +36,7 @@ package struct RDBEncoder {
         case let set as SortedSetValue: append(set)
         case let hash as HashValue: append(hash)
         case let stream as StreamValue: append(stream)
-        default: check(false, "every kind of collection can be written")
+        default: unreachable("every kind of collection can be written")
         }
     }
 

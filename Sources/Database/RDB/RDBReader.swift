@@ -2,14 +2,14 @@ import Base
 
 /// Takes lengths, strings and numbers of the RDB format from bytes that nobody vouches for: what does not fit is an error.
 package final class RDBReader {
-    @exclusivity(unchecked) private var reader: ByteReader
+    private var reader: ByteReader
     /// Texts of integers and unfolded strings, in turn, so that two strings are valid at a time. Nil where none was needed yet.
-    @exclusivity(unchecked) private var scratch: (ByteBuffer?, ByteBuffer?) = (nil, nil)
+    private var scratch: (ByteBuffer?, ByteBuffer?) = (nil, nil)
     /// Bytes that compressed strings have unfolded to so far.
-    @exclusivity(unchecked) private var expandedBytes = 0
+    private var expandedBytes = 0
     private let expandedBytesMax: Int
     /// How much longer the compressed strings that were passed over say to be than they are here.
-    @exclusivity(unchecked) private(set) var foldedBytes = 0
+    private(set) var foldedBytes = 0
 
     /// Starts at the front of `view`, which must stay valid as long as the reader.
     ///

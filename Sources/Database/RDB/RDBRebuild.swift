@@ -88,7 +88,7 @@ package enum RDBRebuild {
                 writeDeadlines(hash, key: key, to: writer, commandWritten)
             case let stream as StreamValue: write(stream, key: key, to: writer, commandWritten)
             default:
-                check(false, "only values that can be rebuilt are")
+                unreachable("only values that can be rebuilt are")
             }
         }
     }

@@ -80,8 +80,7 @@ struct ZiplistReader: PackedReader {
     mutating func next() -> PackedElement {
         check(remaining > 0, "only an element that is left is read")
         guard let entry = ZiplistReader.entry(view, at: offset, limit: view.count - 1) else {
-            check(false, "the entries of a checked ziplist are sound")
-            return PackedElement(raw: .empty)
+            unreachable("the entries of a checked ziplist are sound")
         }
         remaining -= 1
         offset = entry.end

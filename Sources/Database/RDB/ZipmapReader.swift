@@ -48,8 +48,7 @@ struct ZipmapReader: PackedReader {
     mutating func next() -> PackedElement {
         check(remaining > 0, "only an element that is left is read")
         guard let item = ZipmapReader.item(view, at: offset, isField: isField) else {
-            check(false, "the pairs of a checked zipmap are sound")
-            return PackedElement(raw: .empty)
+            unreachable("the pairs of a checked zipmap are sound")
         }
         remaining -= 1
         offset = item.next

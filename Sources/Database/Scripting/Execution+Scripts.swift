@@ -114,7 +114,7 @@ extension Execution {
     }
 
     private func forgetScript(_ hash: [UInt8]) {
-        guard let known = scriptRecord(hash) else { return check(false, "what is forgotten was kept") }
+        guard let known = scriptRecord(hash) else { unreachable("what is forgotten was kept") }
         scripts.removed(bytes: known.count - ScriptShelf.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
         scriptRunner?.forget(hash)

@@ -53,7 +53,7 @@ extension Execution {
     ///
     /// - Parameter willReply: called before the script replies, if it is over.
     func goOn(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { return check(false, "what goes on was suspended") }
+        guard isSuspended, let scriptRunner else { unreachable("what goes on was suspended") }
         isSuspended = false
         scriptMeter.willWork?()
         if scriptRunner.isAtWork { scriptRunner.goOn(self, willReply) } else { willReply() }
@@ -62,7 +62,7 @@ extension Execution {
 
     /// Ends the suspended script with an error, and goes on with all that follows it.
     func endSuspended(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { return check(false, "what is ended was suspended") }
+        guard isSuspended, let scriptRunner else { unreachable("what is ended was suspended") }
         isSuspended = false
         scriptRunner.endForUser(self, willReply)
         carryOutRest()

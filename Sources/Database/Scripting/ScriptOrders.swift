@@ -141,7 +141,7 @@ extension StateMachine {
 
     /// Looks for orders to the entry at work in one that stands behind it in the log. Those are looked at in their order, each once.
     package func hearOrders(in payload: ByteView) {
-        guard let open else { return check(false, "there are orders to an entry that is at work") }
+        guard let open else { unreachable("there are orders to an entry that is at work") }
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         let words = Arguments()
@@ -150,7 +150,7 @@ extension StateMachine {
             while reader.offset < end {
                 words.removeAll(over: payload)
                 guard let item = CommandBatch.item(&reader, end: end, arguments: words) else {
-                    return check(false, "a committed item can be decoded")
+                    unreachable("a committed item can be decoded")
                 }
                 if item.kind == .notice { hearOrder(words, to: open.index) }
             }

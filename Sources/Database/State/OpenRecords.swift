@@ -18,10 +18,10 @@ final class OpenRecords {
     }
 
     /// Not counted: a record takes itself off this list at its end.
-    @exclusivity(unchecked) private var list: [Unmanaged<StateRecord>] = []
-    @exclusivity(unchecked) private var announced: [Announced] = []
+    private var list: [Unmanaged<StateRecord>] = []
+    private var announced: [Announced] = []
     /// Bytes of dropped tables that records still walk through.
-    @exclusivity(unchecked) fileprivate(set) var droppedBytes = 0
+    fileprivate(set) var droppedBytes = 0
 
     /// Records that are open.
     var count: Int { list.count }

@@ -7,7 +7,7 @@ extension StateLoader {
     ///
     /// - Parameter digest: of the list's content, where all of it was read; nil where it was only looked at.
     func checkEnd(of digest: Digest?, _ reader: StateReader, ahead: Int) throws(StateHalt) {
-        guard let machine else { return check(false, "a list belongs to a state") }
+        guard let machine else { unreachable("a list belongs to a state") }
         var (reader, database) = (reader, database)
         var left = zip(keys, counts).map { $0 - $1 }
         left[database] -= 1

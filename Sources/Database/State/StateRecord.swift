@@ -43,44 +43,44 @@ package final class StateRecord {
     private let graveyard: Graveyard
 
     /// The databases by number.
-    @exclusivity(unchecked) var sources: [Source]
+    var sources: [Source]
     /// The number that a keyspace had, by its identity.
     private let numberOf: [Int]
     /// Whether changes are still handed over.
-    @exclusivity(unchecked) private var isOpen = true
+    private var isOpen = true
     /// The digest of the recorded state (`StateMachine.digest` at the moment it began); nil until it is complete.
-    @exclusivity(unchecked) package private(set) var digest: Digest?
+    package private(set) var digest: Digest?
     /// Keys that the state has.
     package let keysTotal: Int
     /// Keys that are encoded, or handed over for it.
-    @exclusivity(unchecked) package private(set) var keysDone = 0
+    package private(set) var keysDone = 0
 
     // The walk: all entries of the databases before `database` are done, and in this one those whose hash is below `bound`.
-    @exclusivity(unchecked) var database = 0
-    @exclusivity(unchecked) var bound: UInt64 = 0
-    @exclusivity(unchecked) var isAtEnd = false
+    var database = 0
+    var bound: UInt64 = 0
+    var isAtEnd = false
     /// What was loaded ahead, so that loading it is not for nothing in the compiler's eyes.
-    @exclusivity(unchecked) var warmth: UInt64 = 0
+    var warmth: UInt64 = 0
     /// Entries that the walk has looked at in this call.
-    @exclusivity(unchecked) var visits = 0
+    var visits = 0
 
     // What was handed over: small values encoded already, others whole.
-    @exclusivity(unchecked) private var pending = ByteBuffer()
-    @exclusivity(unchecked) private var draining = ByteBuffer()
-    @exclusivity(unchecked) private var pendingDatabase = -1
+    private var pending = ByteBuffer()
+    private var draining = ByteBuffer()
+    private var pendingDatabase = -1
     /// Pending bytes before those in `pending`, each buffer with whole items: so that growing copies little.
-    @exclusivity(unchecked) private var filled = RingBuffer<ByteBuffer>()
-    @exclusivity(unchecked) private var filledBytes = 0
-    @exclusivity(unchecked) var queue = RingBuffer<RecordedValue>()
-    @exclusivity(unchecked) private var valueBytes = 0
+    private var filled = RingBuffer<ByteBuffer>()
+    private var filledBytes = 0
+    var queue = RingBuffer<RecordedValue>()
+    private var valueBytes = 0
     /// Entries that were handed over and have kept their version. An entry that takes the place of one of them is newer.
-    @exclusivity(unchecked) var taken = Set<UInt>()
+    var taken = Set<UInt>()
     /// Commands of which some pieces were applied, and the bytes of the first one that are encoded.
     private var partials: RingBuffer<PieceTable.Partial>
     private var partialBytesDone = 0
     /// The database of what was encoded last.
-    @exclusivity(unchecked) var selected = -1
-    @exclusivity(unchecked) private var blocks: UInt64 = 0
+    var selected = -1
+    private var blocks: UInt64 = 0
 
     /// Begins a record of a state between two entries of the log.
     init(_ machine: StateMachine) {

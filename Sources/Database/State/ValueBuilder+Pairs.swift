@@ -75,8 +75,7 @@ final class SortedSetBuilder: ValueBuilder {
         }
         if let packed { return SortedSetValue(page: packed.list.page) }
         guard let table else {
-            check(false, "a sorted set is finished when it is complete")
-            return SortedSetValue()
+            unreachable("a sorted set is finished when it is complete")
         }
         return SortedSetValue(table: table, bytes: bytes)
     }
@@ -166,8 +165,7 @@ final class HashBuilder: ValueBuilder {
         } else if let table {
             hash = HashValue(table: table.root, bytes: bytes)
         } else {
-            check(false, "a hash is finished when it is complete")
-            return HashValue()
+            unreachable("a hash is finished when it is complete")
         }
         packed = nil
         table = nil

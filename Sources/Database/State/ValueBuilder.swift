@@ -16,14 +16,12 @@ class ValueBuilder {
 
     /// Reads one part and keeps it. True when the value is complete.
     func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
-        check(false, "a builder reads parts")
-        return true
+        unreachable("a builder reads parts")
     }
 
     /// The value, once, when it is complete.
     func finish() -> CollectionValue {
-        check(false, "a builder makes a value")
-        return ListValue()
+        unreachable("a builder makes a value")
     }
 
     /// A builder for a value of this type and form.
@@ -171,8 +169,7 @@ class ListBuilder: ValueBuilder {
             return ListValue(chunked: root, bytes: bytes)
         }
         guard let packed, packed.left == 0 else {
-            check(false, "a list is finished when it is complete")
-            return ListValue()
+            unreachable("a list is finished when it is complete")
         }
         self.packed = nil
         return ListValue(page: packed.list.page)
@@ -207,8 +204,7 @@ final class IntegerSetBuilder: ValueBuilder {
 
     override func finish() -> CollectionValue {
         guard let set else {
-            check(false, "a set is finished when it is complete")
-            return SetValue(.intset)
+            unreachable("a set is finished when it is complete")
         }
         self.set = nil
         return SetValue(page: set.page)
@@ -265,8 +261,7 @@ final class SetBuilder: ValueBuilder {
         }
         if let packed { return SetValue(page: packed.list.page) }
         guard let table else {
-            check(false, "a set is finished when it is complete")
-            return SetValue(.intset)
+            unreachable("a set is finished when it is complete")
         }
         return SetValue(table: table.root, bytes: bytes)
     }

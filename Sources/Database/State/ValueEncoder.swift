@@ -50,8 +50,7 @@ struct ValueEncoder {
         case let hash as HashValue: return self.hash(hash, output, limit)
         case let stream as StreamValue: return self.stream(stream, output, limit)
         default:
-            check(false, "every kind of collection can be encoded")
-            return true
+            unreachable("every kind of collection can be encoded")
         }
     }
 

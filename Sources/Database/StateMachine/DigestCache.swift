@@ -15,7 +15,7 @@ package final class DigestCache {
     /// Whose digest it is.
     package let machine: StateMachine
     /// By a hash of the address; a key whose slot another one has taken is read again.
-    @exclusivity(unchecked) private var slots = Array(repeating: (stamp: Stamp(), digest: Digest()), count: 1 << slotBits)
+    private var slots = Array(repeating: (stamp: Stamp(), digest: Digest()), count: 1 << slotBits)
     private let empty: Digest
 
     package init(_ machine: StateMachine) {

@@ -38,7 +38,7 @@ struct SessionTable {
             sessions[index].lastApplied = number
             return
         }
-        check(false, "items are applied in a session")
+        unreachable("items are applied in a session")
     }
 
     /// The digest of all sessions.

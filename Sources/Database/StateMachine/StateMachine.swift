@@ -56,16 +56,16 @@ package final class StateMachine {
     /// What commands run in.
     package let execution: Execution
     /// The last entry applied.
-    @exclusivity(unchecked) package internal(set) var appliedIndex = LogIndex.zero
+    package internal(set) var appliedIndex = LogIndex.zero
     /// Its term.
-    @exclusivity(unchecked) package internal(set) var appliedTerm = Term.zero
+    package internal(set) var appliedTerm = Term.zero
     /// The largest time of all entries applied.
-    @exclusivity(unchecked) package internal(set) var time = WallTime(microseconds: 0)
-    @exclusivity(unchecked) var sessions = SessionTable()
-    @exclusivity(unchecked) var open: OpenEntry?
+    package internal(set) var time = WallTime(microseconds: 0)
+    var sessions = SessionTable()
+    var open: OpenEntry?
     /// Runs of nodes that began in it, and whose earlier ones are to be forgotten.
-    @exclusivity(unchecked) private var runsBegun: [(owner: NodeID, incarnation: Incarnation)] = []
-    @exclusivity(unchecked) var pieces = PieceTable()
+    private var runsBegun: [(owner: NodeID, incarnation: Incarnation)] = []
+    var pieces = PieceTable()
 
     /// The item that `nextItem` found.
     package var current: Item { execution.item }
@@ -74,16 +74,16 @@ package final class StateMachine {
     /// Those of the command of a transaction that is at work.
     let innerArguments = Arguments()
     /// What they mean; an item that is no command is answered with an error by `execute`.
-    @exclusivity(unchecked) package internal(set) var resolution = CommandResolution.unknownCommand
+    package internal(set) var resolution = CommandResolution.unknownCommand
     /// The command that `resolution` names and that the table keeps; not counted for every item.
-    @exclusivity(unchecked) private var resolved: Unmanaged<Command>?
+    private var resolved: Unmanaged<Command>?
     /// Its command's `Command.index`, if it is one.
-    @exclusivity(unchecked) package internal(set) var commandIndex: Int?
+    package internal(set) var commandIndex: Int?
 
     /// Of the transaction at work, on the node that has its client.
-    @exclusivity(unchecked) var host: (any TransactionHost)?
+    var host: (any TransactionHost)?
 
-    @exclusivity(unchecked) var table: CommandTable
+    var table: CommandTable
     var warmer = KeyWarmer()
 
     /// An empty state.
@@ -110,8 +110,7 @@ package final class StateMachine {
         check(index == appliedIndex.next, "entries are applied in order, without gaps")
         check(term >= appliedTerm, "terms do not go back")
         guard let header = CommandBatch.header(payload) else {
-            check(false, "a committed payload has a header of a known version")
-            return
+            unreachable("a committed payload has a header of a known version")
         }
         time = max(time, header.time)
         execution.now = time
@@ -130,8 +129,7 @@ package final class StateMachine {
     /// the entry's end.
     package func nextItem() -> Bool {
         guard var entry = open else {
-            check(false, "items are read between begin and end")
-            return false
+            unreachable("items are read between begin and end")
         }
         check(!entry.itemIsOpen && !execution.isSuspended, "every item is executed")
         if entry.reader.offset >= entry.warmedEnd { warm(&entry) }
@@ -181,8 +179,7 @@ package final class StateMachine {
             }
             arguments.removeAll(over: entry.reader.view)
             guard var item = CommandBatch.item(&entry.reader, end: entry.batchEnd, arguments: arguments) else {
-                check(false, "a committed item can be decoded")
-                return nil
+                unreachable("a committed item can be decoded")
             }
             let number = batch.first + UInt64(entry.batchItems)
             entry.batchItems += 1
@@ -213,8 +210,7 @@ package final class StateMachine {
         if entry.batch != nil { check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes") }
         if entry.reader.remaining == 0 { return false }
         guard let batch = CommandBatch.batchHeader(&entry.reader) else {
-            check(false, "a committed batch can be decoded")
-            return false
+            unreachable("a committed batch can be decoded")
         }
         entry.batch = batch
         entry.batchItems = 0
@@ -252,7 +248,7 @@ package final class StateMachine {
             self.host = host
             executeTransaction(reply)
             if !execution.isSuspended { self.host = nil }
-        case .firstPiece, .piece, .lastPiece: check(false, "an item that is executed is whole")
+        case .firstPiece, .piece, .lastPiece: unreachable("an item that is executed is whole")
         }
         if execution.isSuspended { return suspendItem() }
         if execution.isObserved { execution.settle() }
@@ -282,8 +278,7 @@ package final class StateMachine {
     /// Ends the entry: removes what has expired, and counts the entry as applied.
     package func end() {
         guard let entry = open else {
-            check(false, "an entry ends that has begun")
-            return
+            unreachable("an entry ends that has begun")
         }
         check(!entry.itemIsOpen && entry.reader.remaining == 0, "an entry ends when all its items are done")
         removeExpired()

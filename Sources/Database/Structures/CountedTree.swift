@@ -227,8 +227,7 @@ struct TreePath {
         guard let new else {
             // Nothing is left: the emptied leaf is the tree.
             guard let emptied else {
-                check(false, "a tree without a root had its last leaf emptied")
-                return
+                unreachable("a tree without a root had its last leaf emptied")
             }
             root = emptied
             return

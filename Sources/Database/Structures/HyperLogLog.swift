@@ -147,8 +147,7 @@ import Base
             withUnsafeTemporaryAllocation(of: Int32.self, capacity: 256) { space in
                 space.initialize(repeating: 0)
                 guard let start = space.baseAddress else {
-                    check(false, "a histogram has room")
-                    return body(Histogram(counts: .allocate(capacity: 256)))
+                    unreachable("a histogram has room")
                 }
                 return body(Histogram(counts: start))
             }

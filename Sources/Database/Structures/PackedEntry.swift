@@ -18,8 +18,7 @@ import Base
         case 0xF3: return 5
         case 0xF4: return 9
         default:
-            check(false, "an entry begins with a known encoding")
-            return 0
+            unreachable("an entry begins with a known encoding")
         }
     }
 

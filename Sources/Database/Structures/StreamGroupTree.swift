@@ -64,8 +64,7 @@ package struct StreamGroupTree {
     /// The group of a rank in that order.
     func group(at rank: Int) -> StreamGroup {
         guard let tree, rank >= 0, rank < tree.count else {
-            check(false, "a group is named by a rank that exists")
-            return StreamGroup(name: .empty, lastID: .zero, entriesRead: -1)
+            unreachable("a group is named by a rank that exists")
         }
         return StreamGroup(page: tree.locate(rank).leaf)
     }

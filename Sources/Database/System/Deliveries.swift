@@ -30,23 +30,22 @@ package final class Deliveries {
     }
 
     /// Whether the audience shows to somebody what scripts call.
-    @exclusivity(unchecked) package var showsCalls = false
+    package var showsCalls = false
     /// The node's run whose connections are told; nil: nobody's.
-    @exclusivity(unchecked) package var audience: (owner: NodeID, incarnation: Incarnation)?
+    package var audience: (owner: NodeID, incarnation: Incarnation)?
     /// In the order in which they were made.
-    @exclusivity(unchecked) package private(set) var list: [Delivery] = []
+    package private(set) var list: [Delivery] = []
     /// What they refer to.
     package let bytes = ByteBuffer()
-    @exclusivity(unchecked) package private(set) var connections: [UInt64] = []
-    @exclusivity(unchecked) package private(set) var denials:
-        [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
+    package private(set) var connections: [UInt64] = []
+    package private(set) var denials: [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
     /// Other nodes whose clients are told something: the leader lets them know at once that the entry is committed.
-    @exclusivity(unchecked) package private(set) var awaitedBy: [NodeID] = []
+    package private(set) var awaitedBy: [NodeID] = []
     /// Nodes with clients that keep copies of what they read, as far as this node has heard of it: they await every entry. Not replicated.
-    @exclusivity(unchecked) package private(set) var copyKeepers: [NodeID] = []
+    package private(set) var copyKeepers: [NodeID] = []
 
     /// Whose waiting command is carried out (`Delivery.changedKey`).
-    @exclusivity(unchecked) private var changer: UInt64?
+    private var changer: UInt64?
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 

@@ -70,8 +70,7 @@ enum SystemTables {
     /// The table of a kind.
     static func of(_ kind: SystemRecordKind) -> any SystemTable.Type {
         guard let table = all.first(where: { $0.kind == kind }) else {
-            check(false, "every kind of system record has a table")
-            return all[0]
+            unreachable("every kind of system record has a table")
         }
         return table
     }
@@ -137,7 +136,7 @@ extension Execution {
     /// Removes a record whose deadline has come, and does what that means.
     func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
-        guard let kind = SystemRecordKind(rawValue: key[0]) else { return check(false, "a system record has a kind") }
+        guard let kind = SystemRecordKind(rawValue: key[0]) else { unreachable("a system record has a kind") }
         changes += 1
         let removed = system.remove(entry.key)
         check(removed, "only a record that is there expires")

@@ -241,8 +241,7 @@ struct NameMap: Sendable {
         var slots = [Slot?](repeating: nil, count: size)
         for (value, command) in commands.enumerated() where command.definition.version <= version {
             guard let key = Array(command.name.utf8).withView({ Packed($0) }) else {
-                check(false, "a command's name has 1 to 24 bytes")
-                continue
+                unreachable("a command's name has 1 to 24 bytes")
             }
             var index = Int(truncatingIfNeeded: key.hash) & mask
             while let taken = slots[index] {

@@ -145,8 +145,7 @@ extension Execution {
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), reader.integer(UInt64.self) != nil,
             let form = reader.integer(UInt8.self).flatMap(OnceForm.init)
         else {
-            check(false, "a remembered reply is whole")
-            return false
+            unreachable("a remembered reply is whole")
         }
         let rest = known.dropFirst(reader.offset)
         if Digest(high: high, low: low) != once.digest {

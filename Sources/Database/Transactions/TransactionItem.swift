@@ -48,8 +48,7 @@ package enum TransactionItem {
         /// How many words the next command has.
         mutating func next() -> Int {
             guard let count = table.variable() else {
-                check(false, "no more commands are read than there are")
-                return 0
+                unreachable("no more commands are read than there are")
             }
             return Int(count)
         }

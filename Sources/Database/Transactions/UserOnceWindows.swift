@@ -64,7 +64,7 @@ struct UserOnceWindows {
 
     mutating func remove(_ key: ByteView, valueBytes: Int) {
         let (user, name) = (UserOnceWindows.user(of: key), key.array)
-        guard let sequence = sequences.removeValue(forKey: name) else { return check(false, "a remembered reply is indexed") }
+        guard let sequence = sequences.removeValue(forKey: name) else { unreachable("a remembered reply is indexed") }
         places.remove(Place(user: user, sequence: sequence, key: name))
         replies.add(-1, to: user)
         bytes.add(-(key.count - UserOnceWindows.tagBytes + valueBytes), to: user)

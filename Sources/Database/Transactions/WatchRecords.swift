@@ -25,7 +25,7 @@ struct WatchRecords: SystemTable {
         let watches = execution.watches
         execution.forEachRecord(kind) { key, value, _ in
             var reader = ByteReader(key)
-            guard let client = ClientReference(&reader) else { return check(false, "a watch has a client") }
+            guard let client = ClientReference(&reader) else { unreachable("a watch has a client") }
             guard let database = reader.integer(UInt8.self) else { return watches.add(nil, of: client) }
             check(value.count == 9, "a watched key's record says what the key was")
             watches.add(

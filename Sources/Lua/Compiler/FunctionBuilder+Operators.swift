@@ -171,7 +171,7 @@ extension FunctionBuilder {
         case (.register(let b), .register(let c)): instruction = Instruction(Operation(rawValue: base) ?? .add, b: b, c: c)
         case (.register(let b), .constant(let c)): instruction = Instruction(Operation(rawValue: base + 1) ?? .add, b: b, c: c)
         case (.constant(let b), .register(let c)): instruction = Instruction(Operation(rawValue: base + 2) ?? .add, b: b, c: c)
-        case (.constant, .constant): return check(false, "one operand is in a register")
+        case (.constant, .constant): unreachable("one operand is in a register")
         }
         freeBoth(left, right)
         left = Expression(.relocatable, emit(instruction))
@@ -224,7 +224,7 @@ extension FunctionBuilder {
         case (.register(let left), .register(let right)): (a, b, form) = (left, right, 0)
         case (.register(let left), .constant(let right)): (a, b, form) = (left, right, 1)
         case (.constant(let left), .register(let right)): (a, b, form) = (right, left, swapsConstant ? 1 : 2)
-        case (.constant, .constant): return check(false, "one operand is in a register")
+        case (.constant, .constant): unreachable("one operand is in a register")
         }
         freeBoth(left, right)
         guard let actual = Operation(rawValue: operation.rawValue + UInt8(form * 2)) else { return }

@@ -56,7 +56,7 @@ package final class Engine {
         state.pointee.thread = heap.makeThread()
         state.pointee.main = state.pointee.thread
         heap.state.pointee.instructionsLeft = limits.instructionsMax
-        do throws(Failure) { try installLanguage() } catch { check(false, "the language has its libraries") }
+        do throws(Failure) { try installLanguage() } catch { unreachable("the language has its libraries") }
     }
 
     deinit {

@@ -178,8 +178,7 @@ extension Machine {
         case .yielding: return yield(frame, first, call.top - first)
         case .resuming: return resume(frame, place, call.top - place)
         case .lua, .handling:
-            check(false, "a native function asks for no such frame")
-            return .go
+            unreachable("a native function asks for no such frame")
         }
     }
 
@@ -226,8 +225,7 @@ extension Machine {
             if count == 0 { place[0] = .nil }
             return deliver(place - 1, 2, frame)
         case .lua, .resuming, .yielding, .pausing:
-            check(false, "results go to who waits for them")
-            return .go
+            unreachable("results go to who waits for them")
         }
     }
 

@@ -34,7 +34,7 @@ extension Group {
     }
 
     func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
-        guard let file = fetching.file else { return check(false, "what is installed is whole") }
+        guard let file = fetching.file else { unreachable("what is installed is whole") }
         files.fetching = nil
         let outcome = raft.installed(
             index: file.index, term: file.term,
@@ -144,12 +144,12 @@ extension ProposalQueue {
             frame.bytes.withView { bytes in
                 var reader = ByteReader(bytes)
                 guard CommandBatch.batchHeader(&reader) != nil else {
-                    return check(false, "a frame of this node's own is whole")
+                    unreachable("a frame of this node's own is whole")
                 }
                 for item in frame.firstNumber...frame.lastNumber {
                     arguments.removeAll(over: bytes)
                     guard let next = CommandBatch.item(&reader, end: bytes.count, arguments: arguments) else {
-                        return check(false, "a frame of this node's own is whole")
+                        unreachable("a frame of this node's own is whole")
                     }
                     if item > appliedThrough && item <= number { found.insert(next.connection) }
                 }

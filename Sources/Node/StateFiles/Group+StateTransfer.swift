@@ -205,7 +205,7 @@ extension Group {
 
     private func publishFetched(_ fetching: IncomingStateFile) {
         if fetching.publication != nil { return }
-        guard let writer = fetching.writer else { return check(false, "a whole file was written") }
+        guard let writer = fetching.writer else { unreachable("a whole file was written") }
         // One file is written under a name at a time.
         if files.writing != nil { abandonForInstall() }
         let number = node.log.emit(writer.publish, into: &node.effects.disk)

@@ -144,7 +144,7 @@ extension Node {
         caches.displaced.removeAll()
         let keysMax = configuration.trackedKeysMax
         while keysMax > 0 && caches.keys.keyCount > keysMax || caches.keys.keyBytes > options.limits.trackedKeyBytesMax {
-            guard let oldest = caches.keys.removeOldest() else { return check(false, "a table that is too long has keys") }
+            guard let oldest = caches.keys.removeOldest() else { unreachable("a table that is too long has keys") }
             oldest.key.withView { key in for client in oldest.clients { tellInvalid(key, client) } }
         }
     }

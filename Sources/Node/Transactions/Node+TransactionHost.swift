@@ -24,7 +24,7 @@ extension Node: TransactionHost {
     }
 
     func endOwnTransaction() {
-        guard let own = ownTransaction else { return check(false, "a transaction ends that has begun") }
+        guard let own = ownTransaction else { unreachable("a transaction ends that has begun") }
         ownTransaction = nil
         own.connection.skipsReply = false
         if !monitors.isEmpty, let exec = table.find(ByteView("exec")) {
@@ -35,8 +35,7 @@ extension Node: TransactionHost {
 
     package func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = ownTransaction?.connection else {
-            check(false, "a node answers within its own clients' transactions alone")
-            return reply
+            unreachable("a node answers within its own clients' transactions alone")
         }
         arguments.take(words.views, from: 0, count: words.count)
         if localCommands[command.index] == .monitor {
@@ -51,7 +50,7 @@ extension Node: TransactionHost {
     }
 
     package func carriedOut(_ command: Command, _ words: Arguments) {
-        guard let own = ownTransaction else { return check(false, "a node counts its own clients' transactions alone") }
+        guard let own = ownTransaction else { unreachable("a node counts its own clients' transactions alone") }
         let connection = own.connection
         connection.database = group.machine.execution.database
         countCommand(command)

@@ -106,7 +106,7 @@ extension Execution {
 
     private func removeFirst(of channel: KeptChannel) {
         guard let sequence = channel.messages.first, let record = record(.history, sequenceKey(sequence)) else {
-            return check(false, "a kept message has its record")
+            unreachable("a kept message has its record")
         }
         history.removeFirst(of: channel, bytes: record.count)
         removeRecord(.history, sequenceKey(sequence))
@@ -129,7 +129,7 @@ extension Execution {
         let record = historyRecord
         record.removeAll()
         guard let known = self.record(.history, sequenceKey(sequence)) else {
-            return check(false, "a kept message has its record")
+            unreachable("a kept message has its record")
         }
         history.removeFirst(of: channel, bytes: known.count)
         record.append(known.slice(0, Execution.keptHeadBytes + channel.name.count))
@@ -143,7 +143,7 @@ extension Execution {
         let before = history.forgottenThrough
         for _ in 0...HistoryLimits.removedPerMessage {
             if history.restingCount <= HistoryLimits.restingMax && history.restingBytes <= HistoryLimits.restingBytesMax { break }
-            guard let channel = history.forgetOldestResting() else { return check(false, "a channel rests that was counted") }
+            guard let channel = history.forgetOldestResting() else { unreachable("a channel rests that was counted") }
             removeRecord(.history, sequenceKey(channel.lastSequence))
         }
         if history.forgottenThrough != before { noteForgotten() }

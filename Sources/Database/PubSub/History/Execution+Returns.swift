@@ -153,7 +153,7 @@ extension Execution {
     private func leave(
         _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ name: [UInt8], after seen: UInt64, isGone: Bool
     ) {
-        guard let own = namedSubscription(kind, topic, client) else { return check(false, "a subscription has its record") }
+        guard let own = namedSubscription(kind, topic, client) else { unreachable("a subscription has its record") }
         // If its missed messages were sent only later, the client has none of them: it is still where it was to resume.
         let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
         var others = namedSubscriptions.cohorts(beside: own)

@@ -66,7 +66,7 @@ struct ListenerNameRecords: SystemTable {
         execution.namedSubscriptions = NamedSubscriptions()
         execution.forEachRecord(kind) { key, name, _ in
             var reader = ByteReader(key)
-            guard let client = ClientReference(&reader) else { return check(false, "the record of a name can be read") }
+            guard let client = ClientReference(&reader) else { unreachable("the record of a name can be read") }
             execution.indexListenerName(name.array, of: client)
         }
     }

@@ -165,7 +165,7 @@ struct MessageHistory {
     }
 
     private mutating func remove(_ channel: KeptChannel) {
-        guard let first = channels[channel.hash] else { return check(false, "a kept channel is found by its hash") }
+        guard let first = channels[channel.hash] else { unreachable("a kept channel is found by its hash") }
         if first === channel {
             channels[channel.hash] = channel.next
             return

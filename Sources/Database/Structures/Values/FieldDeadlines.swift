@@ -8,9 +8,9 @@ import Base
     /// The seed of the hashes.
     @usableFromInline let seed: UInt64
     /// The soonest deadline; the largest number where there is none.
-    @usableFromInline @exclusivity(unchecked) private(set) var soonest = Int64.max
+    @usableFromInline private(set) var soonest = Int64.max
     /// The log's time by which fields are shown.
-    @usableFromInline @exclusivity(unchecked) private(set) var shownTime = Int64.min
+    @usableFromInline private(set) var shownTime = Int64.min
     /// The stored ranks of the fields that are shown, where they were asked for.
     private var shownRanks: [Int]?
 

@@ -4,11 +4,11 @@ import Base
 /// table in the order of the fields' hashes ("hashtable").
 @usableFromInline package final class HashValue: CollectionValue {
     /// A packed list, or the root of a table. Owned.
-    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline private(set) var page: Page
     /// Bytes of fields and values with their slots, in a table.
-    @exclusivity(unchecked) private var tableBytes = 0
+    private var tableBytes = 0
     /// The deadlines of single fields; nil where none has one.
-    @usableFromInline @exclusivity(unchecked) var deadlines: FieldDeadlines?
+    @usableFromInline var deadlines: FieldDeadlines?
 
     /// An empty hash, to be filled at once.
     package override init() {

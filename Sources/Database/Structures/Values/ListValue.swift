@@ -6,9 +6,9 @@ import Base
     @usableFromInline package enum End { case head, tail }
 
     /// A packed list, or the root of a chunked one. Owned.
-    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline private(set) var page: Page
     /// Bytes of all entries of a chunked list.
-    @exclusivity(unchecked) private var chunkedBytes = 0
+    private var chunkedBytes = 0
 
     /// An empty list, to be filled at once.
     package override init() {

@@ -4,9 +4,9 @@ import Base
 /// ("listpack"). Large: a table in the order of the members' hashes ("hashtable").
 @usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
-    @usableFromInline @exclusivity(unchecked) private(set) var page: Page
+    @usableFromInline private(set) var page: Page
     /// Bytes of members with their slots, in a table.
-    @exclusivity(unchecked) private var tableBytes = 0
+    private var tableBytes = 0
 
     /// The encodings of sets.
     @usableFromInline package enum Encoding { case intset, listpack, hashtable }

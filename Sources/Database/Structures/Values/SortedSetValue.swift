@@ -6,11 +6,11 @@ import Base
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
 @usableFromInline package final class SortedSetValue: CollectionValue {
     /// A packed list, or the root of the order. Owned.
-    @usableFromInline @exclusivity(unchecked) var page: Page
+    @usableFromInline var page: Page
     /// The root of the large form's index by member; none in the small form. Owned.
-    @usableFromInline @exclusivity(unchecked) var indexPage = Page.none
+    @usableFromInline var indexPage = Page.none
     /// Bytes of the large form's members.
-    @exclusivity(unchecked) private var indexBytes = 0
+    private var indexBytes = 0
 
     /// An empty sorted set, to be filled at once.
     package override init() {

@@ -20,11 +20,11 @@ import RESP
         package init() {}
     }
 
-    @exclusivity(unchecked) package private(set) var entries: StreamTree
-    @exclusivity(unchecked) package private(set) var groups: StreamGroupTree
-    @exclusivity(unchecked) package private(set) var position = Position()
+    package private(set) var entries: StreamTree
+    package private(set) var groups: StreamGroupTree
+    package private(set) var position = Position()
     /// The state machine's count of changes when the groups last changed aside of the content: for open records. Not replicated.
-    @exclusivity(unchecked) var asideVersion: UInt64 = 0
+    var asideVersion: UInt64 = 0
 
     /// An empty stream.
     package override init() {
@@ -190,7 +190,7 @@ import RESP
         forEachGroup { if $0.entriesRead > added { names.append($0.name.array) } }
         for name in names {
             name.withView { name in
-                guard let edit = edit(name) else { return check(false, "a group that was found is there") }
+                guard let edit = edit(name) else { unreachable("a group that was found is there") }
                 edit.group.entriesRead = added
                 finish(edit)
             }
