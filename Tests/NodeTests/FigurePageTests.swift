@@ -9,13 +9,16 @@ import Testing
         .deletingLastPathComponent().appending(path: "docs/reference/figures.md")
 
     private static let head = """
-        # Figures
+        # INFO fields
 
-        What a node tells of itself: INFO, KV.STATUS and MEMORY STATS print these figures. They are the answering node's, unless they say otherwise. A *counter* begins at 0 with
-        each run of the node, a *gauge* is what there is at the moment. *Times* are three fields, in microseconds: what 50 and 99 % did not exceed (`_p50_usec`, `_p99_usec`), and
-        the longest (`_max_usec`); they are there once anything was measured. CONFIG RESETSTAT sets back to 0 what it does in Redis.
+        INFO, KV.STATUS and MEMORY STATS report these fields. Each describes the node that answers, unless it says "cluster-wide".
 
-        This page is made from the list of figures; a test keeps it current.
+        - A *counter* starts at 0 when the node starts. CONFIG RESETSTAT resets the same counters as in Redis.
+        - A *gauge* is a current value.
+        - *Times* are three latency fields in microseconds: `_p50_usec`, `_p99_usec` and `_max_usec`. They appear after the first sample.
+        - A *text* warning is empty when there is nothing to report. Its Prometheus metric is 1 while it is set.
+
+        This page is generated from the field declarations, and a test keeps it current.
 
         """
 
@@ -36,16 +39,16 @@ import Testing
     private static var text: String {
         var text = head
         for section in FigureSection.all where section.figures.contains(where: { $0.kind != .constant }) {
-            text += "\n## INFO \(section.name)\n\n| Field | Kind | What it is |\n|---|---|---|\n" + rows(section.figures)
+            text += "\n## INFO \(section.name)\n\n| Field | Kind | Description |\n|---|---|---|\n" + rows(section.figures)
         }
         let constants = FigureSection.all.flatMap(\.figures).filter { $0.kind == .constant }.map { "`\($0.name)`" }
         text +=
-            "\n## Always the same\n\nPrograms read these, and a node has nothing behind them: \(constants.joined(separator: ", ")).\n"
+            "\n## Constant fields\n\nThese fields exist for compatibility with Redis tools and never change: \(constants.joined(separator: ", ")).\n"
         text +=
-            "\n## KV.STATUS and MEMORY STATS\n\nThey show some of the same figures under names of their own, and these besides:\n"
-        text += "\n| Figure | Kind | What it is |\n|---|---|---|\n" + rows(FigureSection.besides.filter { $0.name != "nothing" })
-        text += "\n| KV.STATUS | Figure |\n|---|---|\n" + names(.status)
-        text += "\n| MEMORY STATS | Figure |\n|---|---|\n" + names(.memory)
+            "\n## KV.STATUS and MEMORY STATS\n\nThese commands report some INFO fields under other names, plus the following fields:\n"
+        text += "\n| Field | Kind | Description |\n|---|---|---|\n" + rows(FigureSection.besides.filter { $0.name != "nothing" })
+        text += "\n| KV.STATUS | Field |\n|---|---|\n" + names(.status)
+        text += "\n| MEMORY STATS | Field |\n|---|---|\n" + names(.memory)
         return text
     }
 

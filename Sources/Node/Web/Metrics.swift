@@ -6,7 +6,7 @@ enum Metrics {
 
     static func text(_ source: FigureSource) -> String {
         var writer = Writer()
-        writer.family("node_info", "gauge", "the node and what it runs")
+        writer.family("node_info", "gauge", "Node ID, cluster ID and software versions, as labels.")
         writer.sample(
             "node_info",
             [
@@ -198,32 +198,32 @@ struct MetricName {
     static let columns: [String: Columns] = [
         "errorstat_": Columns(
             label: "code",
-            names: [counter("count", "errors_total", "errors that clients were answered with, by their first word")]),
+            names: [counter("count", "errors_total", "Error replies sent to clients, by error code.")]),
         "db": Columns(
             label: "database",
             names: [
-                gauge("keys", "database_keys", "keys of a database"),
-                gauge("expires", "database_expiring_keys", "those that have a time limit"),
-                gauge("avg_ttl", "database_average_ttl_seconds", "the time that these have left, on average", digits: 3),
+                gauge("keys", "database_keys", "Keys in the database."),
+                gauge("expires", "database_expiring_keys", "Keys with a TTL in the database."),
+                gauge("avg_ttl", "database_average_ttl_seconds", "Average remaining TTL of keys that have one.", digits: 3),
             ]),
         "cmdstat_": Columns(
             label: "command",
             names: [
-                counter("calls", "commands_total", "commands of this node's clients, by name"),
-                counter("rejected_calls", "commands_rejected_total", "those with a wrong number of arguments"),
-                counter("failed_calls", "commands_failed_total", "those that were answered with an error"),
+                counter("calls", "commands_total", "Commands received from this node's clients, by name."),
+                counter("rejected_calls", "commands_rejected_total", "Commands rejected for a wrong number of arguments."),
+                counter("failed_calls", "commands_failed_total", "Commands that returned an error."),
             ]),
         "latency_percentiles_usec_": Columns(
             label: "command", names: [],
-            times: ("command_duration_seconds", "the time from a command's being taken to its being answered")),
+            times: ("command_duration_seconds", "Command latency, from receiving the command to replying.")),
         "peer": Columns(
             label: "peer",
             names: [
-                gauge("match", "peer_match_index", "up to where another node is known to have the log (told by the leader)"),
-                gauge("active", "peer_active", "whether it answers (told by the leader)"),
+                gauge("match", "peer_match_index", "Highest log index known to be on the peer (leader only)."),
+                gauge("active", "peer_active", "1 if the peer responded recently (leader only)."),
             ]),
         "link": Columns(
-            label: "peer", names: [gauge("open", "peer_linked", "whether there is a connection with another member")]),
+            label: "peer", names: [gauge("open", "peer_linked", "1 if this node is connected to the peer.")]),
     ]
 
     private static func counter(_ column: String, _ name: String, _ help: String) -> Columns.Column {

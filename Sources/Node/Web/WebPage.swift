@@ -58,19 +58,19 @@ enum WebPage {
         a { color: inherit } footer { display: flex; flex-wrap: wrap; gap: 4px 16px }
         </style>
         <main>
-          <header><h1>Coracle</h1><p id="summary" role="status">Asking this node …</p></header>
+          <header><h1>Coracle</h1><p id="summary" role="status">Loading …</p></header>
           <p id="notice" class="card notice" role="alert" hidden></p>
           <div id="live">
             <div class="grid">
-              <section class="card"><h3>Commands a second</h3><div id="commands"></div></section>
-              <section class="card"><h3>Time that 99 % of the commands take at most</h3><div id="slow"></div></section>
+              <section class="card"><h3>Commands per second</h3><div id="commands"></div></section>
+              <section class="card"><h3>p99 latency</h3><div id="slow"></div></section>
             </div>
             <div id="nodes" class="grid"></div>
-            <section class="card"><h3>Snapshots of the whole cluster</h3><div id="snapshots" class="grid"></div></section>
+            <section class="card"><h3>Cluster snapshots</h3><div id="snapshots" class="grid"></div></section>
           </div>
-          <footer class="quiet"><span id="release"></span><a href="/metrics">metrics</a><a href="/ready">ready?</a></footer>
+          <footer class="quiet"><span id="release"></span><a href="/metrics">metrics</a><a href="/ready">readiness</a></footer>
         </main>
-        <noscript>This page needs JavaScript. /metrics has the same figures as text.</noscript>
+        <noscript>This page needs JavaScript. /metrics has the same data as text.</noscript>
         <script nonce="NONCE">
         "use strict";
         const place = (id) => document.getElementById(id);
@@ -110,7 +110,7 @@ enum WebPage {
         function chart(where, field, show) {
           const highest = Math.max(1, ...past.flatMap((one) => one.nodes.map((node) => node[field] || 0)));
           const picture = shape("svg", {
-            viewBox: `0 0 ${kept - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `at most ${show(highest)} in two minutes` });
+            viewBox: `0 0 ${kept - 1} 100`, preserveAspectRatio: "none", role: "img", "aria-label": `Peak in the last two minutes: ${show(highest)}` });
           for (const node of past[past.length - 1].nodes) {
             const points = past.flatMap((one, index) => {
               const then = one.nodes.find((other) => other.id === node.id);
@@ -119,32 +119,32 @@ enum WebPage {
             });
             picture.append(shape("polyline", { points: points.join(" "), stroke: colour(node.id) }));
           }
-          const scale = make("p", "quiet scale", make("span", "", "2 min ago"), make("span", "", `top: ${show(highest)}`));
+          const scale = make("p", "quiet scale", make("span", "", "2 min ago"), make("span", "", `peak: ${show(highest)}`));
           place(where).replaceChildren(picture, scale);
         }
 
         function card(node, all) {
           const key = make("span", "key");
           key.style.background = colour(node.id);
-          const [text, style] = !node.linked ? ["not reached", "badge bad"]
-            : node.id === all.leader ? ["leads", "badge leads"] : node.votes ? ["follows", "badge"] : ["learns", "badge"];
+          const [text, style] = !node.linked ? ["unreachable", "badge bad"]
+            : node.id === all.leader ? ["leader", "badge leads"] : node.votes ? ["follower", "badge"] : ["learner", "badge"];
           const head = make("div", "head", key, make("h2", "", `Node ${node.id}`), make("span", style, text));
           const facts = make("dl");
           const fact = (name, value, isBad) => facts.append(make("dt", "", name), make("dd", isBad ? "bad" : "", value));
           if (node.linked && node.commands !== undefined) {
-            fact("Commands a second", count(node.commands));
-            fact("Half take at most", node.commands ? time(node.usual) : "–");
-            fact("99 % take at most", node.commands ? time(node.slow) : "–");
-            fact("Entries still to apply", count(node.lag), node.lag > 10000);
+            fact("Commands per second", count(node.commands));
+            fact("p50 latency", node.commands ? time(node.usual) : "–");
+            fact("p99 latency", node.commands ? time(node.slow) : "–");
+            fact("Apply lag (entries)", count(node.lag), node.lag > 10000);
             fact("Clients", count(node.clients));
             fact("Keys", count(node.keys));
-            fact("Data", bytes(node.data));
-            fact("Memory of the process", bytes(node.resident));
-            fact("Log on disk", bytes(node.log));
-            fact("Free on disk", bytes(node.diskFree), node.diskShort);
-            fact("Runs for", age(node.uptime));
+            fact("Data size", bytes(node.data));
+            fact("Process memory (RSS)", bytes(node.resident));
+            fact("Raft log size", bytes(node.log));
+            fact("Free disk space", bytes(node.diskFree), node.diskShort);
+            fact("Uptime", age(node.uptime));
           } else if (node.linked) {
-            fact("Free on disk", bytes(node.diskFree), node.diskShort);
+            fact("Free disk space", bytes(node.diskFree), node.diskShort);
           }
           return make("article", "card", head, make("p", "quiet address", [node.address, node.release].filter(Boolean).join(" · ")), facts);
         }
@@ -153,7 +153,7 @@ enum WebPage {
         function cut(one) {
           const height = one.nodes.length * 32;
           const level = (id) => one.nodes.findIndex((node) => node.id === id) * 32 + 16;
-          const picture = shape("svg", { viewBox: `0 0 300 ${height}`, role: "img", "aria-label": "the cut through the nodes" },
+          const picture = shape("svg", { viewBox: `0 0 300 ${height}`, role: "img", "aria-label": "Diagram of the snapshot cut across the nodes" },
             shape("path", { d: `M180 0V${height}`, stroke: "var(--quiet)", "stroke-dasharray": "4 3" }));
           for (const node of one.nodes) {
             const y = level(node.id);
@@ -174,7 +174,7 @@ enum WebPage {
         function snapshot(one, all) {
           const figure = make("figure", "", make("figcaption", "", `${moment.format(one.at)}, ${one.state}`));
           const say = (text, style) => figure.append(make("p", style || "quiet", text));
-          say(one.id + (one.bytes ? `, ${bytes(one.bytes)} here` : ""));
+          say(one.id + (one.bytes ? `, ${bytes(one.bytes)} on this node` : ""));
           const isOwn = one.initiator === all.node;
           if (one.nodes.length) {
             figure.append(cut(one));
@@ -182,7 +182,7 @@ enum WebPage {
             say(`Frames in flight${isOwn ? "" : " to this node"}: ${flights.join(", ") || "none"}.`);
           }
           for (const node of one.nodes) if (node.problem) say(`Node ${node.id}: ${node.problem}.`, "quiet bad");
-          if (!isOwn) say(`Node ${one.initiator} began it and shows all channels.`);
+          if (!isOwn) say(`Node ${one.initiator} started this snapshot. Its dashboard shows all channels.`);
           return figure;
         }
 
@@ -192,7 +192,7 @@ enum WebPage {
           if (drawn === JSON.stringify(all.snapshots)) return;
           drawn = JSON.stringify(all.snapshots);
           place("snapshots").replaceChildren(...all.snapshots.length ? all.snapshots.map((one) => snapshot(one, all))
-            : [make("p", "quiet", "None is known to this node: kvctl snapshot take makes one.")]);
+            : [make("p", "quiet", "This node knows of no snapshots. Run kvctl snapshot take to create one.")]);
         }
 
         function show(all) {
@@ -201,15 +201,15 @@ enum WebPage {
           const isWhole = all.leader && all.atHand * 2 > all.voters;
           place("summary").className = isWhole ? "" : "bad";
           place("summary").textContent = all.leader
-            ? `Node ${all.leader} leads. ${all.atHand} of ${all.voters} nodes are there.`
-            : `No leader is known. ${all.atHand} of ${all.voters} nodes are there.`;
+            ? `Node ${all.leader} is the leader. ${all.atHand} of ${all.voters} nodes are reachable.`
+            : `No leader is known. ${all.atHand} of ${all.voters} nodes are reachable.`;
           document.title = `${isWhole ? "" : "! "}Coracle, node ${all.node}`;
           notice(all.warning && `Node ${all.node}: ${all.warning}`);
           chart("commands", "commands", count);
           chart("slow", "slow", time);
           place("nodes").replaceChildren(...all.nodes.map((node) => card(node, all)));
           snapshots(all);
-          place("release").textContent = `Told by node ${all.node}, release ${all.release}, term ${count(all.term)}`;
+          place("release").textContent = `Reported by node ${all.node}, version ${all.release}, term ${count(all.term)}`;
         }
 
         function notice(text) {
@@ -225,7 +225,7 @@ enum WebPage {
             place("live").className = "";
           }).catch(() => {
             place("live").className = "old";
-            notice(`This node has not answered since ${moment.format(heard)}. What stands below is from then.`);
+            notice(`This node has not responded since ${moment.format(heard)}. The data below is stale.`);
           }).finally(() => setTimeout(ask, 1000));
         }
         ask();
