@@ -14,6 +14,7 @@ import Database
 import Differential
 import Glibc
 import Harness
+import Node
 
 /// Sequences of one run at most; a bound for sums, not for patience.
 let sequencesMax = 1_000_000_000
@@ -145,7 +146,7 @@ func main() -> Int32 {
     let tool = ToolCommand<Int>(
         "kvdiff", abstract: "Runs generated commands against Coracle and a real Redis and compares every reply.",
         discussion: "Exit codes: 0 no difference, 1 some, 64 wrong usage, 69 a server can't be started or is gone.",
-        version: "kvdiff 0.1.0",
+        version: Version.line(program: "kvdiff"),
         declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldDeadlines, plant, fault, crowd, json, pages],
         action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {

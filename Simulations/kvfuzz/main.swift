@@ -11,6 +11,7 @@ import Base
 import Database
 import Glibc
 import Harness
+import Node
 
 /// What a fuzz target says about one generated input.
 enum FuzzVerdict {
@@ -55,7 +56,7 @@ func main() -> Int32 {
     let trace = Flag("trace", help: "Print each input's number before it is tried, to find one that crashes.")
     let tool = ToolCommand<Int>(
         "kvfuzz", abstract: "Feeds generated inputs to the parsers and checks what must hold.",
-        version: "kvfuzz 0.1.0", declares: [inputs, seed, first, trace],
+        version: Version.line(program: "kvfuzz"), declares: [inputs, seed, first, trace],
         subcommands: targets.enumerated().map { ToolCommand($1.name, abstract: $1.abstract, action: $0) })
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):

@@ -273,7 +273,7 @@ func main() -> Int32 {
         "kvsim", abstract: "Runs whole clusters in a simulated world, each from one seed, and checks what they promise.",
         discussion:
             "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written. With --trace or --history an assertion stops kvsim itself.",
-        version: "kvsim 0.1.0",
+        version: Version.line(program: "kvsim"),
         declares: [
             seed, count, variant, fork, nodes, duration, faults, fault, crowd, quiet, from, jobs, trace, catalogue, within,
             shrink,

@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Client
+import Node
 import Transfer
 
 /// The declaration of every command.
@@ -44,7 +45,7 @@ package enum Tool {
             case .transferLeader: try TransferCommand.run(values)
             case .bench: try BenchCommand.run(values)
             case .importFile: try ImportCommand.run(TransferRequest(values), skipsUnsupported: values[Tool.skipUnsupported])
-            case .exportFile: try ExportCommand.run(TransferRequest(values), version: Tool.version)
+            case .exportFile: try ExportCommand.run(TransferRequest(values), version: "kvctl \(Version.coracle)")
             case .inspectLog: try LogCommand.run(values)
             case .recover: try RecoverCommand.run(values)
             case .takeSnapshot: try SnapshotTake.run(values)
@@ -64,7 +65,7 @@ package enum Tool {
         }
     }
 
-    static let version = "kvctl 0.1.0"
+    static let version: String = Version.line(program: "kvctl")
     static let dataDefault = "./data"
 
     // For all commands.

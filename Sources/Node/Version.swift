@@ -1,10 +1,10 @@
 import Database
 
-/// A build, as nodes tell each other: those of one cluster must carry out the log in the same way.
+/// A build, as one node describes it to another. All nodes of a cluster must apply the log in the same way.
 package struct Release: Equatable, Sendable {
-    /// For the operator.
+    /// The release number, shown to the operator.
     package var name: String
-    /// What entries mean to it, by each version of the cluster that it knows, from the first on (`CommandTable.semantics`).
+    /// A digest of what log entries do, for each supported cluster version, oldest first (`CommandTable.semantics`).
     package var semantics: [UInt64]
 
     package init(name: String, semantics: [UInt64]) {
@@ -12,7 +12,7 @@ package struct Release: Equatable, Sendable {
         self.semantics = semantics
     }
 
-    /// This build, which has these commands.
+    /// Describes this build, given its command table.
     package init(commands: CommandTable) {
         name = Version.coracle
         semantics = (ClusterVersion.first.rawValue...ClusterVersion.newest.rawValue).map {
@@ -20,17 +20,23 @@ package struct Release: Equatable, Sendable {
         }
     }
 
-    /// The newest version of a cluster that it knows.
+    /// The newest cluster version that the release supports.
     var newest: ClusterVersion { ClusterVersion(rawValue: UInt8(semantics.count)) }
 
-    /// Whether both carry out the log in the same way, as far as both know its rules.
+    /// Whether both releases apply the log in the same way, in every cluster version that both support.
     func agrees(with other: Release) -> Bool { zip(semantics, other.semantics).allSatisfy { $0 == $1 } }
 }
 
-/// What this server says it is.
+/// The version numbers that the programs report.
 package enum Version {
-    /// Own version.
-    package static let coracle = "0.1.0"
-    /// The version of Redis that it answers as.
-    package static let redis = RedisVersion.text
+    /// The release number. This is its only definition: packages and archives take it from `kvd --version`.
+    package static let coracle: String = "0.4.0"
+    /// The Redis version that clients see.
+    package static let redis: String = RedisVersion.text
+
+    /// What `program --version` prints. Scripts read the release number from the second word.
+    package static func line(program: String) -> String {
+        "\(program) \(coracle) (compatible with Redis \(redis)), "
+            + "cluster versions \(ClusterVersion.first) to \(ClusterVersion.newest)"
+    }
 }

@@ -184,7 +184,7 @@ extension Options {
             SIGTERM and SIGINT end the node in order, a second one at once. SIGHUP ends nothing: where the log (standard error) goes to a \
             file, it goes on in a new one when the old one was moved away; and certificates and the secret are read again.
             """,
-        version: "kvd \(Version.coracle) (compatible with Redis \(Version.redis))",
+        version: Version.line(program: "kvd"),
         declares: [
             id, clusterID, data, listen, peerListen, http, peers, logLevel, electionTimeout, heartbeat, segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,

@@ -79,7 +79,8 @@ extension Simulation {
         return result
     }
 
-    private static let release = Release(commands: .standard)
+    /// The name is fixed, so that a new release number does not change the trace hash of every seed.
+    private static let release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
     /// It carries out the log as this one does, and knows one version more.
     private static let nextRelease = Release(name: "next", semantics: release.semantics + [0])
 
