@@ -1,4 +1,4 @@
-// swift-tools-version: 6.2
+// swift-tools-version: 6.3
 import PackageDescription
 
 /// Warnings are errors everywhere: a warning that stays is a warning that nobody reads.
@@ -76,8 +76,7 @@ let package = Package(
         library("Database", ["Base", "RESP"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
         library("Commands", ["Base", "RESP", "Database", "Scripting"]),
-        // Consensus only orders the build: Database, which all others wait for, gets a core first.
-        library("DistributedSnapshot", ["Base", "Consensus"]),
+        library("DistributedSnapshot", ["Base"]),
         library("HTTP", ["Base"]),
         library("Storage", ["Base", "Consensus"]),
         library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
@@ -94,8 +93,7 @@ let package = Package(
         program("kvd", ["ArgumentParsing", "Base", "Storage", "Commands", "Node", "Posix", "Server"]),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        // Commands only orders the build: Node gets a core first.
-        library("Transfer", ["Base", "RESP", "Database", "Commands", "Client"]),
+        library("Transfer", ["Base", "RESP", "Database", "Client"]),
         library(
             "Administration",
             [
@@ -131,7 +129,7 @@ let package = Package(
         library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
-            ["ArgumentParsing", "Base", "RESP", "Database", "Harness", "Differential", "kvd"]),
+            ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
         // What applying commands costs by itself; driven by Tests/performance/commands.
         program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database", "Commands"]),
         // A fixed exchange of three nodes and their clients; driven by Tests/performance/instructions.
