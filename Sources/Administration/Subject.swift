@@ -22,12 +22,13 @@ enum Subject {
     /// What the command does not hear.
     fileprivate func unheard(by action: Tool.Action) -> [Unheard] {
         var unheard: [Unheard] = [.passedOver(Tool.raw), .passedOver(Tool.formatted), .passedOver(Tool.three)]
-        if !action.hasFigures { unheard.append(.refused(Tool.json, "it has no figures to print")) }
+        if !action.hasFigures { unheard.append(.refused(Tool.json, "it has no JSON output")) }
         switch self {
         case .server: break
         case .machine:
-            unheard.append(.refused(Tool.server, "it works on this machine, on the cluster in --data"))
-        case .files: unheard += [.refused(Tool.server, "it reads files and asks no server"), .passedOver(Tool.data)]
+            unheard.append(.refused(Tool.server, "it works only on the local cluster in --data"))
+        case .files:
+            unheard += [.refused(Tool.server, "it reads local files and does not connect to a server"), .passedOver(Tool.data)]
         }
         if self == .files { unheard += Access.options.map { .passedOver($0) } }
         return unheard

@@ -69,121 +69,128 @@ package enum Tool {
     static let dataDefault = "./data"
 
     // For all commands.
-    static let data = Option("data", default: dataDefault, placeholder: "directory", help: "The local cluster's data directory.")
+    static let data = Option("data", default: dataDefault, placeholder: "directory", help: "Data directory of the local cluster.")
     static let server = Option<ServerList>(
         "server", short: "s", placeholder: "host:port",
-        help: "A server to ask instead of the local cluster; of several with commas between them the first that answers.")
-    static let json = Flag("json", help: "Print JSON, for programs.")
+        help: "Connect to this server instead of the local cluster. With a comma-separated list, use the first that responds.")
+    static let json = Flag("json", help: "Print the output as JSON.")
 
     // For single Redis commands.
-    static let raw = Flag("raw", help: "Print replies bare, as into a pipe.")
-    static let formatted = Flag("no-raw", help: "Print replies with their types, as on a terminal.")
-    static let three = Flag("resp3", short: "3", help: "Speak RESP3.")
+    static let raw = Flag("raw", help: "Print replies without types or quotes (the default in a pipe).")
+    static let formatted = Flag("no-raw", help: "Print replies with their types (the default on a terminal).")
+    static let three = Flag("resp3", short: "3", help: "Use the RESP3 protocol.")
     static let line = RestOfLine("command", help: "A Redis command and its arguments.")
 
     // For clusters.
     static let nodes = Option(
-        "nodes", default: ClusterFile.defaults.nodes, help: "How many nodes.",
+        "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let clientPort = Option(
         "client-port", default: ClusterFile.defaults.clientPort, placeholder: "port",
-        help: "Port for clients of node 1; the other nodes take the ports after it.", problem: portProblem)
+        help: "Client port of node 1; the other nodes use the following ports.", problem: portProblem)
     static let peerPort = Option(
         "peer-port", default: ClusterFile.defaults.peerPort, placeholder: "port",
-        help: "Port for the other nodes of node 1; the other nodes take the ports after it.", problem: portProblem)
+        help: "Peer (Raft) port of node 1; the other nodes use the following ports.", problem: portProblem)
     static let httpPort = Option<Int>(
         "http-port", placeholder: "port",
         help:
-            "Have node 1 answer HTTP at this port, with a page that shows the cluster; the other nodes take the ports after it.",
+            "HTTP port of node 1, for the dashboard and metrics; the other nodes use the following ports.",
         problem: portProblem)
-    static let detach = Flag("detach", short: "d", help: "Leave the cluster running and return.")
-    static let logLevel = Option("log-level", default: LogLevel.info, placeholder: "level", help: "What the nodes log.")
+    static let detach = Flag("detach", short: "d", help: "Run the cluster in the background.")
+    static let logLevel = Option("log-level", default: LogLevel.info, placeholder: "level", help: "Log level of the nodes.")
     static let wait = Option(
         "wait", default: 60, placeholder: "seconds", help: "How long to wait for a leader.",
         problem: { (seconds: Int) in seconds < 1 || seconds > 86_400 ? "1 to 86400 seconds" : nil })
-    static let serverOptions = RestOfLine("kvd-options", help: "More options for every kvd, behind '--'.")
-    static let node = Argument<Int>("node", help: "The node's number, 1 and up.")
+    static let serverOptions = RestOfLine("kvd-options", help: "Extra options for every kvd, after '--'.")
+    static let node = Argument<Int>("node", help: "Node ID, starting at 1.")
     static let to = Option<Int>(
-        "to", placeholder: "node", help: "The node that shall lead; the most up-to-date one unless given.")
+        "to", placeholder: "node", help: "ID of the new leader. (default: the most up-to-date node)")
 
     // For members.
-    static let memberAddress = Argument<Address>("address", help: "Where the other nodes shall reach the new one, as host:port.")
+    static let memberAddress = Argument<Address>("address", help: "Peer address of the new node, as host:port.")
     static let memberWait = Option<Int>(
-        "wait", placeholder: "seconds", help: "How long to wait until the new node votes, showing how far it is.",
+        "wait", placeholder: "seconds", help: "Wait this long for the new node to become a voter, and show its progress.",
         problem: { (seconds: Int) in seconds < 0 || seconds > 86_400 ? "0 to 86400 seconds" : nil })
 
     // For logs.
-    static let directory = Argument<String>("directory", help: "A node's data directory, as in ./data/node-1.")
-    static let brief = Flag("brief", help: "Print only segments and what is not as it should be.")
-    static let commandsOnly = Flag("commands", help: "Print only the commands, one per line, with their entries and times.")
-    static let fromIndex = Option<UInt64>("from-index", placeholder: "index", help: "Leave out the entries before this one.")
+    static let directory = Argument<String>("directory", help: "A node's data directory, such as ./data/node-1.")
+    static let brief = Flag("brief", help: "Print only segments and damaged or unused records.")
+    static let commandsOnly = Flag("commands", help: "Print only the commands, one per line, with their log index and time.")
+    static let fromIndex = Option<UInt64>("from-index", placeholder: "index", help: "Skip the entries before this index.")
     static let full = Flag("full", help: "Don't shorten long arguments and argument lists.")
 
     // For snapshots.
-    static let snapshotDirectory = Argument<String>("directory", help: "Where the snapshot is, or shall be.")
-    static let from = Option<Int>("node", help: "The node that begins it; the first that answers unless given.")
+    static let snapshotDirectory = Argument<String>("directory", help: "The snapshot directory.")
+    static let from = Option<Int>("node", help: "ID of the node that starts the snapshot. (default: the first that responds)")
     static let strict = Flag(
-        "strict", help: "Hold replies until the cut is made, so that it is a point in real time (the default).")
-    static let causal = Flag("causal", help: "Don't hold replies: the cut is consistent, but not a point in real time.")
-    static let whole = Flag("whole", help: "Abort the snapshot where a part would be missing.")
+        "strict", help: "Briefly hold back replies so that the snapshot is a single point in time (the default).")
+    static let causal = Flag(
+        "causal", help: "Don't hold back replies. The snapshot is consistent, but not a single point in time.")
+    static let whole = Flag("whole", help: "Abort the snapshot if any node's part would be missing.")
     static let snapshotID = Argument<UInt64>(
-        "id", help: "The snapshot's number, as 'kvctl snapshot list' shows it.", problem: { $0 == 0 ? "a number above 0" : nil })
+        "id", help: "Snapshot ID, as shown by 'kvctl snapshot list'.", problem: { $0 == 0 ? "a number above 0" : nil })
     static let allowPartial = Flag(
-        "allow-partial", help: "Restore although parts are missing; what may be missing is said.")
-    static let every = Option<Interval>("every", isRequired: true, placeholder: "interval", help: "How often: 30s, 15m, 1h, 1d.")
+        "allow-partial", help: "Restore even if parts are missing, and report which writes may be lost.")
+    static let every = Option<Interval>(
+        "every", isRequired: true, placeholder: "interval", help: "Time between snapshots, such as 30s, 15m, 1h or 1d.")
     static let keep = Option(
-        "keep", default: 24, placeholder: "count", help: "How many are kept.", problem: between(1, 1_000_000))
-    static let shelf = Argument<String>("directory", help: "Where the snapshots go, each into a directory of its own.")
-    static let firstSnapshot = Argument<String>("before", help: "The directory of a snapshot.")
-    static let secondSnapshot = Argument<String>("after", help: "The directory of another one.")
+        "keep", default: 24, placeholder: "count", help: "Number of snapshots to keep.", problem: between(1, 1_000_000))
+    static let shelf = Argument<String>("directory", help: "Backup directory; each snapshot gets its own subdirectory.")
+    static let firstSnapshot = Argument<String>("before", help: "Directory of the first snapshot.")
+    static let secondSnapshot = Argument<String>("after", help: "Directory of the second snapshot.")
     static let diffKeys = Option(
-        "keys", default: 10, help: "How many keys of each kind are named.", problem: between(0, 1_000_000))
+        "keys", default: 10, help: "Maximum number of added, removed and changed keys to list, each.",
+        problem: between(0, 1_000_000))
     static let picture = Option<String>(
-        "output", short: "o", placeholder: "file", help: "Where the picture goes; printed unless given.")
-    static let allowMissing = Flag("allow-missing", help: "Collect what there is though parts are gone.")
+        "output", short: "o", placeholder: "file", help: "File to write the SVG to. (default: standard output)")
+    static let allowMissing = Flag("allow-missing", help: "Fetch the remaining parts even if some are no longer available.")
     static let snapshotTimeout = Option<UInt64>(
         "timeout", placeholder: "ms",
-        help: "After this the snapshot ends with what there is. (default: 10 s, and twice what the state takes)",
+        help: "Finish with the parts received so far after this time. (default: 10 s plus an allowance for the data size)",
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // For RDB files.
-    static let rdbFile = Argument<String>("file", help: "An RDB file, as redis-server writes it.")
-    static let replace = Flag("replace", help: "Overwrite what is there: keys at an import, the file at an export.")
+    static let rdbFile = Argument<String>("file", help: "Path of the Redis RDB file.")
+    static let replace = Flag("replace", help: "Overwrite existing keys (import) or an existing output file (export, diagram).")
     static let skipUnsupported = Flag(
-        "skip-unsupported", help: "Exit with 0 even though the file has values of modules or other things that can't be taken.")
-    static let database = Option<Int>("database", help: "Only the keys of this database.", problem: between(0, 1 << 30))
+        "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
+    static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
 
     // For load.
     static let workload = Option(
         "workload", default: Workload.set, placeholder: "name",
-        help: "What is asked: set, get, incr, mixed, or transaction (MULTI, five SETs, EXEC).")
-    static let clients = Option("clients", short: "c", default: 50, help: "Connections.", problem: between(1, 10_000))
+        help: "Requests to send: set, get, incr, mixed, or transaction (MULTI, five SETs, EXEC).")
+    static let clients = Option("clients", short: "c", default: 50, help: "Number of connections.", problem: between(1, 10_000))
     static let pipeline = Option(
-        "pipeline", short: "P", default: 1, help: "Requests on their way on each connection.", problem: between(1, 10_000))
+        "pipeline", short: "P", default: 1, help: "Pipeline depth: requests in flight per connection.",
+        problem: between(1, 10_000))
     static let valueSize = Option(
-        "value-size", default: 64, placeholder: "bytes", help: "Size of a value.", problem: between(0, 64 << 20))
+        "value-size", default: 64, placeholder: "bytes", help: "Size of each value.", problem: between(0, 64 << 20))
     static let keys = Option(
-        "keys", short: "r", default: 100_000, help: "How many different keys of 16 bytes are used.",
+        "keys", short: "r", default: 100_000, help: "Number of distinct 16-byte keys.",
         problem: between(1, 1_000_000_000))
     static let seconds = Option(
-        "seconds", default: 5.0, help: "How long a round lasts.",
+        "seconds", default: 5.0, help: "Duration of each round.",
         problem: { (seconds: Double) in seconds < 0.1 || seconds > 86_400 ? "0.1 to 86400 seconds" : nil })
     static let requests = Option<Int>(
-        "requests", short: "n", help: "How many requests a round has, instead of a time.", problem: between(1, 1_000_000_000_000))
+        "requests", short: "n", help: "End each round after this many requests, instead of after --seconds.",
+        problem: between(1, 1_000_000_000_000))
     static let rate = Option<Double>(
         "rate", placeholder: "requests",
-        help: "Requests a second, whether earlier ones are answered or not, instead of as many as are answered.",
-        problem: { (rate: Double) in rate < 1 || rate > 1e9 ? "1 to 1000000000 requests a second" : nil })
+        help: "Send this many requests per second (open loop) instead of as many as possible.",
+        problem: { (rate: Double) in rate < 1 || rate > 1e9 ? "1 to 1000000000 requests per second" : nil })
     static let readRatio = Option(
-        "read-ratio", default: 0.5, placeholder: "share", help: "Share of reads in 'mixed', 0 to 1.",
-        problem: { (share: Double) in share < 0 || share > 1 ? "a share from 0 to 1" : nil })
-    static let rounds = Option<Int>("rounds", help: "How many rounds: 1, or 5 with --against.", problem: between(1, 1000))
+        "read-ratio", default: 0.5, placeholder: "fraction", help: "Fraction of reads in the 'mixed' workload, from 0 to 1.",
+        problem: { (share: Double) in share < 0 || share > 1 ? "a fraction from 0 to 1" : nil })
+    static let rounds = Option<Int>(
+        "rounds", help: "Number of rounds. (default: 1, or 5 with --against)", problem: between(1, 1000))
     static let against = Option<Address>(
-        "against", placeholder: "host:port", help: "A second server, loaded alike in rounds in between; the ratio is printed.")
+        "against", placeholder: "host:port",
+        help: "Run the same load on a second server in alternating rounds, and print the ratio.")
     static let allNodes = Flag(
         "all-nodes", help: "Spread the connections over all nodes of the cluster.")
-    static let noFill = Flag("no-fill", help: "Don't set all keys before reading them.")
-    static let seed = Option<UInt64>("seed", default: 1, help: "What keys and values are made from.")
+    static let noFill = Flag("no-fill", help: "Don't populate the keys before a read workload.")
+    static let seed = Option<UInt64>("seed", default: 1, help: "Random seed for keys and values.")
 
     private static func between(_ least: Int, _ most: Int) -> @Sendable (Int) -> String? {
         { $0 < least || $0 > most ? "a number from \(least) to \(most)" : nil }
@@ -194,11 +201,11 @@ package enum Tool {
     private static let portProblem: @Sendable (Int) -> String? = { $0 < 1 || $0 > 65535 ? "a port from 1 to 65535" : nil }
 
     package static let command = ToolCommand<Action>(
-        "kvctl", abstract: "Starts, shows, measures and talks to Coracle clusters.",
+        "kvctl", abstract: "Manages, monitors, backs up and benchmarks Coracle clusters.",
         discussion: """
-            Any other word is sent as a Redis command, to the first node of the cluster in --data that answers or to \
-            --server; its reply is printed as redis-cli prints it. A command that is named as a subcommand here goes \
-            behind '--'. Options go before the command.
+            Anything that is not a subcommand is sent as a Redis command, and the reply is printed as redis-cli would print it. \
+            The command goes to --server, or to the first responding node of the local cluster in --data. Put options before \
+            the command. Put '--' before a Redis command that has the same name as a subcommand.
 
                 kvctl cluster up --detach
                 kvctl set greeting hello
@@ -209,79 +216,84 @@ package enum Tool {
         version: version, declares: [data, server, json, raw, formatted, three] + Access.options,
         subcommands: [
             ToolCommand(
-                "cluster", abstract: "Runs a cluster of kvd processes on this machine.",
+                "cluster", abstract: "Runs a local cluster of kvd processes on this machine.",
                 subcommands: [
                     ToolCommand(
                         "up", on: .machine,
-                        abstract: "Makes a cluster, or starts it again with its data, and waits for a leader.",
+                        abstract: "Creates a cluster or restarts an existing one, and waits for a leader.",
                         discussion: """
-                            The first start draws a cluster id and writes cluster.json into --data; later starts find it there. --client-port and \
-                            --peer-port give a stopped cluster other ports. In the foreground Ctrl-C stops all nodes; a node that ends by itself is \
-                            reported, not restarted. A minority of nodes that can't start is reported, and the others go on.
+                            The first start generates a cluster ID and writes cluster.json to --data; later starts reuse it. \
+                            Use --client-port and --peer-port to move a stopped cluster to other ports. In the foreground, \
+                            Ctrl-C stops all nodes, and a node that exits is reported but not restarted. If a minority of an \
+                            existing cluster fails to start, kvctl reports it and the other nodes continue.
                             """,
                         declares: [nodes, clientPort, peerPort, httpPort, detach, logLevel, wait, serverOptions], action: .up),
                     ToolCommand(
-                        "status", on: .server, abstract: "Shows what every node says of itself.",
+                        "status", on: .server, abstract: "Shows the status of every node.",
                         action: .status),
                     ToolCommand(
-                        "down", on: .machine, abstract: "Stops all nodes in order. The data stays.", action: .down),
+                        "down", on: .machine, abstract: "Stops all nodes gracefully and keeps their data.", action: .down),
                     ToolCommand(
-                        "stop", on: .machine, abstract: "Stops one node in order; a leader hands over first.", declares: [node],
+                        "stop", on: .machine, abstract: "Stops one node gracefully; a leader transfers leadership first.",
+                        declares: [node],
                         action: .stop),
                     ToolCommand(
-                        "kill", on: .machine, abstract: "Ends a node with SIGKILL, as a crash would.", declares: [node],
+                        "kill", on: .machine, abstract: "Kills a node with SIGKILL to simulate a crash.", declares: [node],
                         action: .kill),
                     ToolCommand(
-                        "pause", on: .machine, abstract: "Stops a node's process with SIGSTOP, as if it hung.", declares: [node],
+                        "pause", on: .machine, abstract: "Pauses a node with SIGSTOP to simulate a hang.", declares: [node],
                         action: .pause),
                     ToolCommand(
-                        "resume", on: .machine, abstract: "Lets a paused node go on.", declares: [node], action: .resume),
+                        "resume", on: .machine, abstract: "Resumes a paused node.", declares: [node], action: .resume),
                     ToolCommand(
                         "start", on: .machine, abstract: "Starts a node that was stopped or killed.", declares: [node, wait],
                         action: .start),
                     ToolCommand(
-                        "add", on: .machine, abstract: "Adds a node while the cluster works, and waits until it votes.",
+                        "add", on: .machine, abstract: "Adds a node to the running cluster and waits until it is a voter.",
                         declares: [wait], action: .addNode),
                     ToolCommand(
-                        "remove", on: .machine, abstract: "Removes a node for good while the cluster works.", declares: [node],
+                        "remove", on: .machine, abstract: "Permanently removes a node from the running cluster.",
+                        declares: [node],
                         action: .removeNode),
                 ]),
             ToolCommand(
-                "member", abstract: "Shows and changes which nodes a cluster has, wherever they are.",
+                "member", abstract: "Lists and changes the members of a local or remote cluster.",
                 subcommands: [
                     ToolCommand(
-                        "list", on: .server, abstract: "Lists the members, with what each is and where it is reached.",
+                        "list", on: .server, abstract: "Lists the members with their state and addresses.",
                         action: .listMembers),
                     ToolCommand(
-                        "add", on: .server, abstract: "Adds a node, and says how it is started.",
+                        "add", on: .server, abstract: "Adds a node and prints the command that starts it.",
                         discussion: """
-                            The new node gets an id that no node had before. It gets the data when it runs, and a vote when it is near. The cluster works on \
-                            meanwhile.
+                            The new node gets an ID that was never used before. It joins as a learner and becomes a voter once \
+                            it has caught up. The cluster stays available throughout.
 
                                 kvctl --server 10.0.0.1:7001 member add 10.0.0.4:7101
                             """,
                         declares: [memberWait, memberAddress], action: .addMember),
                     ToolCommand(
-                        "remove", on: .server, abstract: "Removes a node for good.",
-                        discussion: "It may run or be lost. Its id never comes back: the machine can come back as a new node.",
+                        "remove", on: .server, abstract: "Permanently removes a node.",
+                        discussion:
+                            "The node may be running or down. Its ID is never reused, but the machine can rejoin as a new node.",
                         declares: [node], action: .removeMember),
                     ToolCommand(
-                        "replace", on: .server, abstract: "Adds a node, waits until it votes, and removes another one.",
+                        "replace", on: .server, abstract: "Adds a node, waits until it is a voter, then removes the old node.",
                         discussion:
-                            "For a machine that is lost, or is to be given up. Start the new node while this command waits (600 s unless --wait says otherwise).",
+                            "Use it to replace a failed or retired machine. Start the new node while this command waits (600 s by default; see --wait).",
                         declares: [memberWait, node, memberAddress], action: .replaceMember),
                 ]),
             ToolCommand(
-                "status", on: .server, abstract: "Shows role, term, leader, commit, applied, lag and log size of every node.",
+                "status", on: .server, abstract: "Shows each node's role, term, commit and applied index, lag and log size.",
                 action: .status),
             TopCommand.command,
             ToolCommand(
-                "bench", on: .server, abstract: "Loads a server, or two in turn, and prints throughput and latencies.",
+                "bench", on: .server, abstract: "Benchmarks a server, or compares two, and prints throughput and latency.",
                 discussion: """
-                    Works against any Redis server. Every connection sends a batch of --pipeline requests, waits for its replies and \
-                    sends the next; the time of a reply counts from its batch. With --rate, requests come in groups every millisecond, and the time of \
-                    a reply counts from when its request was due, though it waited for a connection. 'server us' is the processor time of the loaded servers for one \
-                    request, as their INFO tells it. Without --server the local cluster's leader is loaded.
+                    Works with any Redis server; the default target is the local cluster's leader. Each connection sends a \
+                    batch of --pipeline requests and waits for the replies before sending the next. Latency is measured from \
+                    when the batch was sent. With --rate, requests are scheduled every millisecond and latency is measured from \
+                    the scheduled time, so it includes waiting for a free connection. 'server us' is the server CPU time per \
+                    request in microseconds, taken from INFO.
 
                         kvctl bench --workload get --clients 200
                         kvctl bench --pipeline 16 --against 127.0.0.1:6379
@@ -292,109 +304,114 @@ package enum Tool {
                     seed,
                 ], action: .bench),
             ToolCommand(
-                "import", on: .server, abstract: "Brings the keys of a Redis RDB file into a cluster.",
+                "import", on: .server, abstract: "Imports a Redis RDB file, to migrate from Redis or Valkey.",
                 discussion: """
-                    Files of all versions of Redis up to 8.12 and of Valkey up to 9 are read. The whole file is checked before the first key is \
-                    sent. Libraries of functions come with the keys. Values of modules can't be taken: they are counted, the rest is imported, and \
-                    the exit code is 1 unless --skip-unsupported is given. What is there already stays as it is unless --replace is given.
+                    Reads RDB files from Redis up to 8.12 and Valkey up to 9, including function libraries. The whole file is \
+                    validated before the first key is sent. Module values are not supported: they are counted and skipped, and \
+                    the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
 
                         redis-cli --rdb dump.rdb && kvctl import dump.rdb
                     """,
                 declares: [rdbFile, replace, skipUnsupported, database], action: .importFile),
             ToolCommand(
                 "export", on: .server,
-                abstract: "Writes the keys and functions of a cluster to an RDB file that redis-server 7.0 and later loads.",
+                abstract: "Exports keys and functions to an RDB file for Redis 7.0 or later.",
                 discussion: """
-                    The cluster goes on working meanwhile, so the file is not a picture of one moment: each key has a value that it had at some time \
-                    during the export. The file appears when it is complete.
+                    The cluster keeps serving writes, so the file is not a point-in-time snapshot: each key has a value that it \
+                    held at some time during the export. The file appears only once it is complete.
                     """,
                 declares: [rdbFile, replace, database], action: .exportFile),
             ToolCommand(
-                "transfer-leader", on: .server, abstract: "Hands leadership to another node without a pause.", declares: [to],
+                "transfer-leader", on: .server,
+                abstract: "Transfers leadership to another node without waiting for an election timeout.", declares: [to],
                 action: .transferLeader),
             ToolCommand(
-                "snapshot", abstract: "Takes and checks distributed snapshots.",
+                "snapshot", abstract: "Takes, verifies and restores cluster-wide snapshots (backups).",
                 subcommands: [
                     ToolCommand(
-                        "take", on: .server, abstract: "Takes a snapshot of a cluster into a directory.",
+                        "take", on: .server, abstract: "Takes a snapshot of the cluster and saves it in a directory.",
                         discussion: """
-                            Nothing stops, and no leader is needed. The exit code is 0 when the snapshot is complete, and 1 when a part is \
-                            missing; what is there is consistent all the same. The directory is made, or is empty; the manifest comes into it \
-                            last, so that what was not finished is never taken for a snapshot.
+                            The cluster keeps running, and no leader is needed. The exit code is 0 if the snapshot is complete \
+                            and 1 if a node's part is missing; a partial snapshot is still consistent. The directory must be \
+                            empty or missing. The manifest is written last, so an interrupted download is never mistaken for a \
+                            snapshot.
                             """,
                         declares: [from, strict, causal, whole, snapshotTimeout, snapshotDirectory], action: .takeSnapshot),
                     ToolCommand(
-                        "fetch", on: .server, abstract: "Collects a snapshot that the nodes still have into a directory.",
+                        "fetch", on: .server, abstract: "Downloads an earlier snapshot from the nodes into a directory.",
                         discussion: """
-                            Each node keeps its parts of the last 8 snapshots while it has the disk space, except those that a schedule has stored. \
-                            The node that began a snapshot keeps its manifest. The exit code is 0 when \
-                            the snapshot is complete and all of it was fetched.
+                            Each node keeps its parts of the last 8 snapshots while disk space allows, except those that \
+                            'snapshot schedule' has already saved. The node that started a snapshot keeps its manifest. The \
+                            exit code is 0 if the snapshot is complete and every part was fetched.
                             """,
                         declares: [allowMissing, snapshotID, snapshotDirectory],
                         action: .fetchSnapshot),
                     ToolCommand(
-                        "list", on: .server, abstract: "Lists the snapshots whose parts the nodes still have.",
+                        "list", on: .server, abstract: "Lists the snapshots stored on the nodes.",
                         action: .listSnapshots),
                     ToolCommand(
-                        "remove", on: .server, abstract: "Removes the nodes' files of a snapshot.",
+                        "remove", on: .server, abstract: "Deletes a snapshot from the nodes.",
                         discussion:
-                            "Directories that it was fetched into stay. The exit code is 1 when a node may still have its part.",
+                            "Downloaded copies are not affected. The exit code is 1 if a node may still have its part.",
                         declares: [snapshotID], action: .removeSnapshot),
                     ToolCommand(
                         "schedule", on: .server,
-                        abstract: "Takes a snapshot at every interval until it is stopped, and removes old ones.",
+                        abstract: "Takes snapshots at a fixed interval and deletes old ones.",
                         discussion: """
-                            For a service manager: stays in the foreground, ends at SIGTERM. The first one is taken at once. The leader's node begins it, any \
-                            other where there is no leader. Each is verified; only then are the nodes' copies and older ones beyond --keep \
-                            removed. One that failed removes \
-                            nothing. Those with missing parts have '-partial' behind their names and are counted by themselves.
+                            Runs in the foreground until SIGTERM, so it suits a service manager. The first snapshot is taken \
+                            immediately. The leader starts each snapshot, or any node if there is no leader. The nodes' copies \
+                            and snapshots beyond --keep are deleted only after the new snapshot is verified; nothing is deleted \
+                            after a failure. Snapshots with missing parts get the suffix '-partial' and are counted separately.
 
                                 kvctl snapshot schedule --every 15m --keep 96 /backups
                             """,
                         declares: [every, keep, strict, causal, snapshotTimeout, shelf],
                         action: .scheduleSnapshots),
                     ToolCommand(
-                        "restore", on: .machine, abstract: "Makes the data directory of a new cluster from a snapshot.",
+                        "restore", on: .machine, abstract: "Restores a snapshot into the data directory of a new cluster.",
                         discussion: """
-                            The new cluster has a cluster id of its own and as many nodes as the old one had, unless --nodes says otherwise. Its \
-                            directory is --data, which is made, or is empty. The snapshot is verified first; it stays as it is.
+                            The new cluster gets a new cluster ID and, unless you pass --nodes, the same number of nodes as the \
+                            old one. It is written to --data, which must be empty or missing. The snapshot is verified first \
+                            and is not modified.
 
                                 kvctl --data ./new snapshot restore backup && kvctl --data ./new cluster up --detach
                             """,
                         declares: [nodes, clientPort, peerPort, allowPartial, snapshotDirectory], action: .restoreSnapshot),
                     ToolCommand(
-                        "show", on: .files, abstract: "Shows what is in a snapshot.", declares: [snapshotDirectory],
+                        "show", on: .files, abstract: "Shows the contents of a snapshot.", declares: [snapshotDirectory],
                         action: .showSnapshot),
                     ToolCommand(
                         "verify", on: .files,
-                        abstract: "Checks every file of a snapshot, and what must hold of a consistent cut.",
+                        abstract: "Verifies a snapshot's checksums and consistency.",
                         declares: [snapshotDirectory], action: .verifySnapshot),
                     ToolCommand(
-                        "diff", on: .files, abstract: "Shows what differs between two snapshots: nodes, and keys.",
+                        "diff", on: .files, abstract: "Compares the nodes and keys of two snapshots.",
                         discussion: """
-                            Compared is the data that a restoration of each gives, key by key. The two may be of different clusters: a restored \
-                            one and the one that it was restored from.
+                            Compares, key by key, the data that restoring each snapshot would produce. The snapshots may come \
+                            from different clusters, such as a restored cluster and its original.
                             """,
                         declares: [diffKeys, firstSnapshot, secondSnapshot],
                         action: .diffSnapshots),
                     ToolCommand(
-                        "diagram", on: .files, abstract: "Draws a snapshot as a space-time picture (SVG).",
+                        "diagram", on: .files, abstract: "Draws a snapshot as a space-time diagram (SVG).",
                         discussion: """
-                            A line for each node with the moment of its record, the markers, what was in flight, and the cut. Times are by the \
-                            nodes' own clocks; where those disagree, nodes are moved until no marker arrives before it was sent, and the picture says so.
+                            Shows one line per node with the time it recorded its state, plus the markers, the frames in flight \
+                            and the cut. Times come from each node's own clock. If the clocks disagree, nodes are shifted until \
+                            no marker arrives before it was sent, and the diagram notes this.
                             """,
                         declares: [picture, replace, snapshotDirectory],
                         action: .drawSnapshot),
                 ]),
             RecoverCommand.command,
             ToolCommand(
-                "log", abstract: "Looks at the write-ahead log of a stopped node.",
+                "log", abstract: "Inspects the write-ahead log of a stopped node.",
                 subcommands: [
                     ToolCommand(
-                        "inspect", on: .files, abstract: "Prints the records and commands of a log and checks all checksums.",
+                        "inspect", on: .files, abstract: "Prints the records and commands of a log and verifies all checksums.",
                         discussion: """
-                            Nothing is changed. The exit code is 0 when a node would start with this log (an unfinished last frame is cut off \
-                            at a start and is no damage), 1 when it would refuse. Times are in UTC. Passwords and their hashes are not shown.
+                            The log is not modified. The exit code is 0 if a node would start with this log and 1 if it would \
+                            refuse. An incomplete last frame is not damage: the node truncates it at startup. Times are in UTC. \
+                            Passwords and their hashes are not shown.
                             """,
                         declares: [directory, brief, commandsOnly, fromIndex, full], action: .inspectLog)
                 ]),

@@ -36,7 +36,9 @@ package struct ConfigurationFile: Sendable {
         guard let path = values[ifGiven: option] else { return }
         let bytes: [UInt8]
         do { bytes = try read(path).get() } catch { throw .file("can't read \(path): \(error.reason)") }
-        if bytes.count > Self.bytesMax { throw .file("\(path): a configuration file has at most \(Self.bytesMax) bytes") }
+        if bytes.count > Self.bytesMax {
+            throw .file("\(path): the configuration file exceeds the limit of \(Self.bytesMax) bytes")
+        }
         let settings = settings(among: declarations)
         var lineOf: [String: Int] = [:]
         let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
@@ -46,7 +48,7 @@ package struct ConfigurationFile: Sendable {
             do throws(Unreadable) {
                 guard let (declared, words) = try Self.setting(in: line, among: settings) else { continue }
                 if let first = lineOf.updateValue(number, forKey: declared.name) {
-                    throw Unreadable("'\(declared.name)' is set in line \(first) already")
+                    throw Unreadable("'\(declared.name)' is already set on line \(first)")
                 }
                 if values.words["--" + declared.name] == nil { values.words["--" + declared.name] = words }
             } catch { throw .file("\(path):\(number): \(error.reason)") }
@@ -80,7 +82,7 @@ package struct ConfigurationFile: Sendable {
             rest = rest.dropFirst().dropLast()
         } else if rest.contains(where: isBlank) || rest.first == UInt8(ascii: "#") {
             // A comment behind a path or a password would become a part of it.
-            throw Unreadable("a value with blanks stands in double quotes, and a comment on a line of its own")
+            throw Unreadable("put a value with spaces in double quotes, and put comments on their own line")
         }
         let value = String(decoding: rest, as: UTF8.self)
         if declared.kind == .flag {
@@ -100,13 +102,13 @@ package struct ConfigurationFile: Sendable {
     }
 
     static let syntax =
-        "A line has the name of an option without its dashes, a blank, and the value; 'on' or 'off' for a flag. A value with blanks "
-        + "stands in double quotes. Lines that begin with # are comments. The command line overrides the file."
+        "Each line has an option name without its dashes, a space, and a value ('on' or 'off' for a flag). Put a value with spaces "
+        + "in double quotes. Lines that start with # are comments. The command line overrides the file."
 
     /// A file with every option and its default, all commented out.
     func template(tool: String, _ declarations: [DeclarationDescription]) -> String {
         func comment(_ text: String) -> String { Help.wrap(text, indent: 0).split(separator: "\n").map { "# \($0)\n" }.joined() }
-        var text = comment("Options of \(tool). " + Self.syntax)
+        var text = comment("Configuration file for \(tool). " + Self.syntax)
         for declared in settings(among: declarations) {
             var value = declared.kind == .flag ? "off" : declared.defaultText ?? "<\(declared.placeholder)>"
             if value.isEmpty || value.contains(" ") { value = "\"\(value)\"" }

@@ -17,22 +17,22 @@ extension ArgumentValue {
 
 extension String: ArgumentValue {
     package init?(argument: String) { self = argument }
-    package static var expectation: String { "a text" }
+    package static var expectation: String { "a string" }
 }
 
 extension Int: ArgumentValue {
     package init?(argument: String) { self.init(argument) }
-    package static var expectation: String { "a whole number" }
+    package static var expectation: String { "an integer" }
 }
 
 extension UInt64: ArgumentValue {
     package init?(argument: String) { self.init(argument) }
-    package static var expectation: String { "a whole number that is not negative" }
+    package static var expectation: String { "a non-negative integer" }
 }
 
 extension UInt16: ArgumentValue {
     package init?(argument: String) { self.init(argument) }
-    package static var expectation: String { "a whole number from 0 to 65535" }
+    package static var expectation: String { "an integer from 0 to 65535" }
 }
 
 extension Double: ArgumentValue {

@@ -15,7 +15,7 @@ package struct Installation: Sendable {
     var kinds: [String] { ["man", "bash", "zsh", "fish"] + (configuration == nil ? [] : ["config"]) }
 
     var help: String {
-        "Print the man page (man) or a shell's completions (bash, zsh, fish)"
+        "Print the man page (man) or shell completions (bash, zsh, fish)"
             + (configuration == nil ? "." : ", or a configuration file with every option (config).")
     }
 

@@ -29,14 +29,15 @@ package struct Access: Sendable {
         func value(_ values: Values) -> String? { values[ifGiven: option] ?? inherited }
     }
 
-    private static let user = Setting("user", "name", "The user to log in as")
-    private static let password = Setting("password", "text", "The password; others on this machine can see a command line")
-    private static let passwordFile = Setting("password-file", "file", "A file whose first line is the password")
+    private static let user = Setting("user", "name", "User name to log in with")
+    private static let password = Setting("password", "text", "Password; other local users can see it on the command line")
+    private static let passwordFile = Setting("password-file", "file", "File whose first line is the password")
     private static let tlsFlag = Flag("tls", help: "Connect with TLS; every other TLS option implies it (or KVCTL_TLS=1).")
-    private static let authorities = Setting("tls-ca-file", "file", "The authorities to trust instead of the system's")
-    private static let certificate = Setting("tls-cert-file", "file", "A certificate to show to servers")
-    private static let key = Setting("tls-key-file", "file", "Its key")
-    private static let name = Setting("tls-server-name", "name", "What servers' certificates name, if not their hosts")
+    private static let authorities = Setting("tls-ca-file", "file", "CA certificates to trust instead of the system's")
+    private static let certificate = Setting("tls-cert-file", "file", "Client certificate for mutual TLS")
+    private static let key = Setting("tls-key-file", "file", "Private key of the client certificate")
+    private static let name = Setting(
+        "tls-server-name", "name", "Name to verify in server certificates, instead of the host name")
 
     package static let options: [any Declaration] = [
         user.option, password.option, passwordFile.option, tlsFlag, authorities.option, certificate.option, key.option,
@@ -52,7 +53,9 @@ package struct Access: Sendable {
     private static func context(_ values: Values) throws(Failure) -> (any TLSContext)? {
         let files = TLSFiles(
             certificate: certificate.value(values), key: key.value(values), authorities: authorities.value(values))
-        if (files.certificate == nil) != (files.key == nil) { throw .usage("--tls-cert-file and --tls-key-file go together") }
+        if (files.certificate == nil) != (files.key == nil) {
+            throw .usage("--tls-cert-file and --tls-key-file must be used together")
+        }
         let isAsked = values[tlsFlag] || (environment("KVCTL_TLS") ?? "0") != "0"
         guard isAsked || files.certificate != nil || files.authorities != nil || name.value(values) != nil else { return nil }
         do throws(SecurityError) { return try files.load(trustsSystem: true) } catch { throw Failure(error.description) }
@@ -62,7 +65,7 @@ package struct Access: Sendable {
         var (text, path) = (values[ifGiven: password.option], values[ifGiven: passwordFile.option])
         if text == nil && path == nil { (text, path) = (password.inherited, passwordFile.inherited) }
         if let path {
-            if text != nil { throw .usage("give a password or a file with one, not both") }
+            if text != nil { throw .usage("give either a password or a password file, not both") }
             do throws(SecurityError) { text = String(validating: try secretLines(of: path)[0], as: UTF8.self) } catch {
                 throw Failure(error.description)
             }
@@ -70,7 +73,7 @@ package struct Access: Sendable {
         }
         if let text { return (user.value(values) ?? "default", text) }
         if user.value(values) == nil { return nil }
-        throw .usage("a user needs a password: --password-file, KVCTL_PASSWORD or --password")
+        throw .usage("--user requires a password: use --password-file, KVCTL_PASSWORD or --password")
     }
 }
 

@@ -35,7 +35,7 @@ package struct Address: Equatable, Hashable, Sendable, ArgumentValue, CustomStri
     package func resolved() throws(Failure) -> [SocketAddress] {
         do throws(PosixError) { return try SocketAddress.all(of: try HostAndPort(description)) } catch {
             guard case .address(_, let reason) = error else { throw Failure("\(error)") }
-            throw Failure("can't find the address of '\(host)': \(reason)")
+            throw Failure("can't resolve '\(host)': \(reason)")
         }
     }
 }

@@ -40,7 +40,7 @@ package final class Connection {
         if let context = access.tls {
             do throws(SecurityError) {
                 try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
-            } catch { throw Failure("no TLS with \(address): \(error)") }
+            } catch { throw Failure("TLS with \(address) failed: \(error)") }
         }
         guard let (user, password) = access.login else { return }
         let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
@@ -67,7 +67,7 @@ package final class Connection {
             case .wouldBlock: try wait(forRoom: true, deadline)
             case .closed(_): throw Failure("\(address) closed the connection", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
-            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
+            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
             }
         }
     }
@@ -93,9 +93,10 @@ package final class Connection {
             case .done: return
             case .wouldBlock: try wait(forRoom: false, deadline)
             case .closed(let hadUnread):
-                throw Failure("\(address) closed the connection\(hadUnread ? " before it had read all" : "")", isClosed: true)
+                throw Failure(
+                    "\(address) closed the connection\(hadUnread ? " before reading the whole request" : "")", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
-            case .refused(let reason): throw Failure("no TLS with \(address): \(reason)")
+            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
             }
         }
     }
@@ -106,7 +107,7 @@ package final class Connection {
             let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))
             if stream.wait(forRoom: forRoom, until: until) { return }
             try stop?.check()
-            if monotonicNow() >= deadline { throw Failure("\(address) does not answer", isLate: true) }
+            if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time", isLate: true) }
         }
     }
 }

@@ -18,7 +18,7 @@ package final class NewFile {
         self.replaces = replaces
         var status = stat()
         if stat(path, &status) == 0 {
-            if status.st_mode & S_IFMT == S_IFDIR { throw Failure("'\(path)' is a directory; name a file") }
+            if status.st_mode & S_IFMT == S_IFDIR { throw Failure("'\(path)' is a directory, not a file") }
             if !replaces { throw NewFile.isThere(path) }
         }
         temporaryPath = path + ".\(getpid()).tmp"
@@ -26,7 +26,7 @@ package final class NewFile {
         guard descriptor >= 0 else { throw .system("can't write '\(temporaryPath)'") }
     }
 
-    private static func isThere(_ path: String) -> Failure { Failure("'\(path)' is there already; --replace overwrites it") }
+    private static func isThere(_ path: String) -> Failure { Failure("'\(path)' already exists; --replace overwrites it") }
 
     /// Gives the file its name.
     private func publish() throws(Failure) {
@@ -74,7 +74,7 @@ package final class NewFile {
         if let proof {
             posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
             let written = try MappedFile(temporaryPath)
-            guard written.view.count == bytesWritten else { throw Failure("'\(path)' has other bytes than were written") }
+            guard written.view.count == bytesWritten else { throw Failure("'\(path)' has the wrong size after writing") }
             try proof(written.view)
         }
         try publish()

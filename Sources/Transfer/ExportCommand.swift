@@ -98,7 +98,7 @@ struct ExportRun {
                 return true
             }
         }
-        if !isWhole { throw Failure("FUNCTION DUMP: its payload is damaged, or of an unknown version") }
+        if !isWhole { throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version") }
     }
 
     /// Writes all keys of a database; false when there is none of this number.
@@ -158,7 +158,7 @@ struct ExportRun {
         var problem: String?
         payload.withView { payload in
             guard let (body, version) = DumpPayload.open(payload), !body.isEmpty else {
-                problem = "its payload is damaged, or of an unknown version"
+                problem = "its payload is damaged, or has an unknown version"
                 return
             }
             if version == RDBFormat.versionWithFieldDeadlines, let value = ExportRun.withoutDeadlines(body) {
@@ -167,7 +167,7 @@ struct ExportRun {
                 return
             }
             if version > RDBFormat.versionWritten {
-                problem = "its payload has RDB version \(version), and files of version \(RDBFormat.versionWritten) are written"
+                problem = "its payload has RDB version \(version), but export writes version \(RDBFormat.versionWritten)"
                 return
             }
             name.withView { append($0, body, deadline, database) }
@@ -205,17 +205,17 @@ struct ExportRun {
         try file.finish { (view) throws(Failure) in
             do throws(RDBFileError) {
                 if try ExportProof(reading: view) == written { return }
-            } catch { throw Failure("'\(file.path)' is not what was written: \(error.text)") }
-            throw Failure("'\(file.path)' is not what was written: it holds other keys")
+            } catch { throw Failure("'\(file.path)' failed verification: \(error.text)") }
+            throw Failure("'\(file.path)' failed verification: its keys differ from the exported ones")
         }
     }
 
     func text(_ seconds: Double) -> String {
         "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
             + "RDB version \(RDBFormat.versionWritten)) in \(fixed(seconds, 1)) s\n"
-            + (libraries == 0 ? "" : "\(libraries) libraries of functions are in it\n")
+            + (libraries == 0 ? "" : "the file includes \(libraries) function libraries\n")
             + (withoutDeadlines == 0
-                ? "" : "\(withoutDeadlines) hashes had fields with deadlines; the file has the fields, and not their deadlines\n")
+                ? "" : "\(withoutDeadlines) hashes had fields with a TTL; the fields were exported without their TTL\n")
     }
 
     func json(_ seconds: Double) -> String {

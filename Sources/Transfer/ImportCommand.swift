@@ -49,28 +49,33 @@ package enum ImportCommand {
             switch try reader.next() {
             case .end:
                 if !isTransferMark(view.dropFirst(reader.offset)) {
-                    report.skip("commands behind the keys, as an append-only file has them")
+                    report.skip("commands behind the keys, as an append-only file has them", label: "AOF commands after the keys")
                 }
                 return
             case .auxiliary(let name, let value):
                 // KeyDB has the deadlines of fields behind a hash, as facts.
                 if name.equals(ByteView("keydb-subexpire-key")) {
-                    report.skip("deadlines of fields as KeyDB has them")
+                    report.skip("deadlines of fields as KeyDB has them", label: "KeyDB field TTLs")
                 } else if !name.equals(ByteView("keydb-subexpire-when")) && !name.equals(ByteView("mvcc-tstamp")) {
                     report.facts.append((name.text, value.text))
                 }
-            case .function(nil): report.skip("libraries of functions as release candidates of Redis 7.0 have them")
+            case .function(nil):
+                report.skip(
+                    "libraries of functions as release candidates of Redis 7.0 have them",
+                    label: "function libraries in the Redis 7.0 release candidate format")
             // They belong to no database.
             case .function: if chosen == nil { report.libraries.count += 1 }
             case .moduleData(let name): report.skip("data of module \(name)")
-            case .slotImport: report.skip("the rest of slots that were being moved")
+            case .slotImport: report.skip("the rest of slots that were being moved", label: "unfinished slot migrations")
             case .key(let key):
                 if let chosen, chosen != key.database { continue }
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
                 if let name = unsupported(key) { report.skip(name) }
-                if key.attributes.hadMemberDeadlines { report.skip("deadlines of members of sets") }
-                if key.attributes.hasModuleData { report.skip("data that modules keep beside a key") }
+                if key.attributes.hadMemberDeadlines { report.skip("deadlines of members of sets", label: "TTLs of set members") }
+                if key.attributes.hasModuleData {
+                    report.skip("data that modules keep beside a key", label: "module metadata attached to a key")
+                }
             }
         }
     }
@@ -216,7 +221,7 @@ struct ImportRun {
                 }
             }
         } catch {
-            throw Failure("'\(file.path)' has changed while it was imported: \(error.text)")
+            throw Failure("'\(file.path)' changed during the import: \(error.text)")
         }
     }
 

@@ -33,9 +33,9 @@ struct ImportedLibraries {
     /// Nothing where the file has none.
     var lines: [String] {
         if count == 0 { return [] }
-        var lines = ["  \(imported) of \(count) libraries of functions were loaded"]
-        if kept > 0 { lines.append("  \(kept) libraries were there already and stay as they are; --replace overwrites them") }
-        if let firstRefusal { lines.append("  \(count - imported - kept) libraries were refused; the first: \(firstRefusal)") }
+        var lines = ["  \(imported) of \(count) function libraries were loaded"]
+        if kept > 0 { lines.append("  \(kept) libraries already existed and were kept; --replace overwrites them") }
+        if let firstRefusal { lines.append("  \(count - imported - kept) libraries were refused; first error: \(firstRefusal)") }
         return lines
     }
 }
@@ -61,16 +61,16 @@ struct ImportReport {
     /// What it said first, and of which key.
     var firstRefusal: (key: [UInt8], error: String)?
     /// What can't be taken, by name, in order of appearance.
-    var unsupported: [(name: String, count: Int)] = []
+    var unsupported: [(name: String, label: String, count: Int)] = []
     var libraries = ImportedLibraries()
     var seconds = 0.0
 
     /// Counts something that can't be taken.
-    mutating func skip(_ name: String) {
+    mutating func skip(_ name: String, label: String? = nil) {
         if let index = unsupported.firstIndex(where: { $0.name == name }) {
             unsupported[index].count += 1
         } else {
-            unsupported.append((name, 1))
+            unsupported.append((name, label ?? name, 1))
         }
     }
 
@@ -121,14 +121,14 @@ struct ImportReport {
             "imported \(grouped(Double(imported))) of \(grouped(Double(keys))) keys from '\(path)' "
                 + "(RDB version \(version)\(origin)) in \(fixed(seconds, 1)) s"
         ]
-        if kept > 0 { lines.append("  \(kept) were there already and stay as they are; --replace overwrites them") }
+        if kept > 0 { lines.append("  \(kept) already existed and were kept; --replace overwrites them") }
         if expired > 0 { lines.append("  \(expired) had expired") }
-        if empty > 0 { lines.append("  \(empty) were collections without elements, which are no keys") }
+        if empty > 0 { lines.append("  \(empty) were empty collections and were skipped") }
         if let firstRefusal {
             lines.append("  \(refused) were refused; the first, \(ReplyText.quoted(firstRefusal.key)): \(firstRefusal.error)")
         }
         lines += libraries.lines
-        for part in unsupported { lines.append("  skipped, as it can't be taken: \(part.name), \(part.count)") }
+        for part in unsupported { lines.append("  skipped \(part.count) as unsupported: \(part.label)") }
         return lines.joined(separator: "\n") + "\n"
     }
 }

@@ -125,7 +125,7 @@ extension KeyspaceDifference {
     package func text(comparesVersions: Bool) -> String {
         func number(_ count: Int) -> String { grouped(Double(count)) }
         var text = "  \(counted(added.count, "key")) added, \(number(removed.count)) removed, "
-        text += "\(number(changed.count)) changed, \(number(equal)) alike\n"
+        text += "\(number(changed.count)) changed, \(number(equal)) unchanged\n"
         for (title, group) in [("added", added), ("removed", removed), ("changed", changed)] where !group.first.isEmpty {
             text += "  \(title):\n"
             for key in group.first {

@@ -47,7 +47,7 @@ final class Pipeline<Tag> {
 
     /// Sends the one command that was just written, with nothing else on its way, and returns its reply.
     func ask() throws(Failure) -> Reply {
-        check(waiting.isEmpty, "a single question is asked when everything before it is answered")
+        check(waiting.isEmpty, "the pipeline is drained before a single request")
         try send()
         return try connection.reply(deadline: monotonicNow() + Pipeline.patience)
     }
@@ -59,7 +59,7 @@ final class Pipeline<Tag> {
 
     private func receive() throws(Failure) {
         let reply = try connection.reply(deadline: monotonicNow() + Pipeline.patience)
-        guard let (tag, bytes) = waiting.popFirst() else { throw Failure("\(connection.address) answers without being asked") }
+        guard let (tag, bytes) = waiting.popFirst() else { throw Failure("\(connection.address) sent an unexpected reply") }
         waitingBytes -= bytes
         handle(tag, reply)
     }

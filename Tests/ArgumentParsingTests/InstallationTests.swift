@@ -36,10 +36,10 @@ import Testing
     }
 
     @Test(arguments: [
-        ("", "f: 'id' is not set"), ("\nid one", "f:2: 'id' expects a whole number"), ("id", "f:1: 'id' needs a value"),
-        ("id 1\nid 2", "f:2: 'id' is set in line 1 already"), ("secert hush", "f:1: unknown option. Did you mean 'secret'?"),
+        ("", "f: 'id' is not set"), ("\nid one", "f:2: 'id' expects an integer"), ("id", "f:1: 'id' needs a value"),
+        ("id 1\nid 2", "f:2: 'id' is already set on line 1"), ("secert hush", "f:1: unknown option. Did you mean 'secret'?"),
         ("hush", "f:1: unknown option"), ("config g", "f:1: unknown option"), ("secret=hush", "f:1: expected 'name value'"),
-        ("secret hush # mine", "f:1: a value with blanks"), ("secret \"hush", "f:1: expected a closing quote"),
+        ("secret hush # mine", "f:1: put a value with spaces"), ("secret \"hush", "f:1: expected a closing quote"),
         ("secret hush\0", "f:1: the line has control"), ("quiet 1", "f:1: 'quiet' expects 'on' or 'off'"),
     ])
     func aMistakeHasItsLineAndNoQuotation(_ file: String, _ start: String) {

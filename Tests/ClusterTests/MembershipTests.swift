@@ -48,7 +48,7 @@ extension ClusterTests {
                     cluster[1].kill()
                     try cluster[6].start()
                     let output = try tool(cluster, 2, "replace", "1", "127.0.0.1:\(cluster[6].peerPort)", "--wait", "50")
-                    #expect(output.hasSuffix("node 6 has taken the place of node 1\n"), "\(output)")
+                    #expect(output.hasSuffix("node 6 has replaced node 1\n"), "\(output)")
                     try load.waitForProgress(200)
 
                     // Back to three, whoever leads.
@@ -80,7 +80,7 @@ extension ClusterTests {
             try cluster.expect("set", "greeting", "hello")
             for id in 2...7 {
                 let output = try cluster.expect("cluster", "add")
-                #expect(output.contains("node \(id) votes"), "\(output)")
+                #expect(output.contains("node \(id) is now a voter"), "\(output)")
                 _ = try cluster.nodes()
             }
             #expect(try cluster.nodes().count == 7)

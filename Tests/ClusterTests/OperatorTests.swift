@@ -37,7 +37,7 @@ extension ClusterTests {
             expectFailure(try check("--id", "2"), "it belongs to node 1")
             expectFailure(try check("--data", cluster.place.path), "it has files")
             expectFailure(try check("--http", "127.0.0.1:\(cluster.peerPort)"), "twice")
-            expectFailure(try check("--config", "/dev/zero"), "at most 1048576 bytes")
+            expectFailure(try check("--config", "/dev/zero"), "limit of 1048576 bytes")
             expectFailure(try check("--config", cluster.data), "Is a directory")
             node.signal(SIGTERM)
             #expect(try node.wait() == .exited(0))
@@ -48,7 +48,7 @@ extension ClusterTests {
             try cluster.up()
             let leader = "\(Int(cluster.clientPort) + (try cluster.leader()) - 1)"
             for port in cluster.clientPort..<cluster.clientPort + 3 {
-                expectFailure(try cluster.run("member", "add", "localhost:\(port)"), "takes clients")
+                expectFailure(try cluster.run("member", "add", "localhost:\(port)"), "is the client address")
                 expectFailure(try cluster.run("-s", leader, "kv.member", "add", "127.0.0.1:\(port)"), "takes clients")
             }
             expectFailure(try cluster.run("member", "add", "localhost:\(cluster.peerPort)"), "already")
@@ -73,11 +73,11 @@ extension ClusterTests {
             #expect(try cluster.expect("-s", server, "status").contains("unreachable"))
             #expect(
                 try cluster.expect("-s", server, "top", "--count", "1", "--interval", "0.1").contains(
-                    "2 of 3 nodes answer, 0 commands/s"))
+                    "2 of 3 nodes up, 0 commands/s"))
             expectFailure(try cluster.run("-s", server, "snapshot", "remove", id), "node 3 may still have it")
             try cluster.expect("cluster", "start", "3")
             _ = try cluster.leader()
-            #expect(try cluster.expect("snapshot", "remove", id) == "node 3: snapshot \(id) is removed\n")
+            #expect(try cluster.expect("snapshot", "remove", id) == "node 3: removed snapshot \(id)\n")
             expectFailure(try cluster.run("snapshot", "remove", id), "no node has")
             try cluster.expect("snapshot", "verify", "\(cluster.place.path)/backup")
             expectFailure(try cluster.run("HGETAL", "a"), "Did you mean 'hgetall'?")

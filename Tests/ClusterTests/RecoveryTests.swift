@@ -104,7 +104,7 @@ extension ClusterTests {
                 (["--to-index", "1", "--to-time", "\(time)", old.data], 64, "not both"),
                 ([node, node], 1, "name each node once"),
                 (["--to-time", "2026-02-30T00:00:00Z", old.data], 64, "a time in UTC"),
-                (["--data", "\(node)/inside/new", old.data], 64, "must stay unchanged"),
+                (["--data", "\(node)/inside/new", old.data], 64, "must not be modified"),
                 ([node, "--to-index", "1"], 64, "options go before"), ([old.place.path], 1, "can't read the node directory"),
             ] {
                 let refused = try new.run(["recover"] + words)

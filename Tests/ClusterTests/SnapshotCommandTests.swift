@@ -41,9 +41,9 @@ extension ClusterTests {
             // What is not there is said, and leaves nothing behind.
             let place = "\(cluster.place.path)/none"
             for (words, code, text) in [
-                (["fetch", "5", place], Int32(1), "no node knows snapshot 5"), (["fetch", "0", place], 64, "a number above 0"),
+                (["fetch", "5", place], Int32(1), "no node has snapshot 5"), (["fetch", "0", place], 64, "a number above 0"),
                 (["fetch", id, taken], 1, "not empty"), (["take", taken], 1, "not empty"),
-                (["take", "--strict", "--causal", place], 64, "exclude each other"),
+                (["take", "--strict", "--causal", place], 64, "not both"),
                 (["take", "--node", "9", place], 64, "no node 9"),
             ] {
                 let result = try cluster.run(["snapshot"] + words)
@@ -52,17 +52,17 @@ extension ClusterTests {
             }
             #expect(try cluster.expect("--server", "127.0.0.1:\(cluster.clientPort)", "kv.snapshot", "remove", id).contains("OK"))
             let gone = try cluster.run("snapshot", "fetch", id, place)
-            #expect(gone.ending == .exited(1) && gone.errors.contains("the part of node 1 can't be had"), "\(gone)")
+            #expect(gone.ending == .exited(1) && gone.errors.contains("can't fetch the part of node 1"), "\(gone)")
             #expect(gone.errors.contains("no longer") && !FileManager.default.fileExists(atPath: place), "\(gone)")
             try cluster.expect("cluster", "kill", "3")
             let rest = try cluster.run("snapshot", "fetch", "--allow-missing", id, place)
             #expect(rest.ending == .exited(1) && rest.output.contains("1 part,"), "\(rest)")
-            #expect(rest.output.contains("not to be had any more: node 1") && rest.output.contains("node 3"), "\(rest)")
+            #expect(rest.output.contains("no longer available: node 1") && rest.output.contains("node 3"), "\(rest)")
             let verified = try cluster.run("snapshot", "verify", place)
             #expect(verified.ending == .exited(1) && verified.output.contains("the part of node 3 is missing"), "\(verified)")
             #expect(try cluster.expect("snapshot", "show", place).contains("node 1: its part is not in the directory"))
             try cluster.expect("cluster", "kill", "2")
-            for (id, text) in [(id, "no node that answers knows"), (second, "which node 2 began")] {
+            for (id, text) in [(id, "no reachable node has"), (second, "which node 2 started")] {
                 let headless = try cluster.run("snapshot", "fetch", id, "\(cluster.place.path)/other")
                 #expect(headless.ending == .exited(1) && headless.errors.contains(text), "\(headless)")
                 #expect(headless.errors.contains("node 3: can't connect"), "\(headless)")
@@ -88,7 +88,7 @@ extension ClusterTests {
             try cluster.expect("cluster", "resume", "3")
             for words in [["show", half], ["verify", half], ["diff", taken, half], ["diagram", half]] {
                 let result = try cluster.run(["snapshot"] + words)
-                #expect(result.ending == .exited(1) && result.errors.contains("there is no manifest"), "\(result)")
+                #expect(result.ending == .exited(1) && result.errors.contains("it has no manifest"), "\(result)")
             }
             let refused = try cluster.run("snapshot", "fetch", id, half)
             #expect(refused.ending == .exited(1) && refused.errors.contains("not empty"), "\(refused)")
@@ -130,7 +130,7 @@ extension ClusterTests {
             try cluster.expect("snapshot", "take", "--causal", after)
             let text = try cluster.expect("snapshot", "diff", before, after)
             for word in [
-                "the same cluster", "2 keys added, 2 removed, 1 changed, 17 alike", "\"list\": list, 2 elements",
+                "the same cluster", "2 keys added, 2 removed, 1 changed, 17 unchanged", "\"list\": list, 2 elements",
                 "\"key:1\": string, 7 bytes", "-> string, 5 bytes", "database 3 \"there\": string, 1 byte", ", expires 5138-",
             ] { #expect(text.contains(word), "\(word) in \(text)") }
             let back = try object(try cluster.expect("snapshot", "diff", "--json", "--keys", "1", after, before))
@@ -143,7 +143,7 @@ extension ClusterTests {
             let svg = try String(contentsOfFile: picture, encoding: .utf8)
             #expect(
                 svg.hasPrefix("<svg ") && svg.hasSuffix("</svg>\n") && svg.contains("node 3") && svg.contains("class=\"marker\""))
-            #expect(!svg.contains("guess"))
+            #expect(!svg.contains("estimated"))
             let again = try cluster.run("snapshot", "diagram", "--output", picture, before)
             #expect(again.ending == .exited(1) && again.errors.contains("--replace"), "\(again)")
             #expect(try cluster.expect("snapshot", "diagram", before) == svg)
@@ -193,17 +193,17 @@ extension ClusterTests {
             for name in ["20200102T000000Z.unfinished", "20200103T000000Z-7", "mine"] {
                 #expect(files.fileExists(atPath: "\(shelf)/\(name)"), "\(name)")
             }
-            #expect(seen().contains("20200103T000000Z-7' stays") && seen().contains("notes"), "\(seen())")
+            #expect(seen().contains("did not remove '\(shelf)/20200103T000000Z-7'") && seen().contains("notes"), "\(seen())")
             #expect(lines(output, "of node \(try cluster.leader())") > 0, "\(seen())")
 
             // Without a majority there are partial ones, and with nobody none: the whole ones stay.
             for node in [1, 2] { try cluster.expect("cluster", "kill", "\(node)") }
             try eventually("three partial ones are taken", seen: seen) {
-                lines(output, "partial") >= 5 && seen().contains("no node leads")
+                lines(output, "partial") >= 5 && seen().contains("has no leader")
             }
             #expect(whole().count == 2, "\(names(shelf))")
             try cluster.expect("cluster", "kill", "3")
-            try eventually("it is said that none can be taken", seen: seen) { seen().contains("no snapshot, older ones stay") }
+            try eventually("it is said that none can be taken", seen: seen) { seen().contains("older snapshots are kept") }
             schedule.signal(SIGTERM)
             #expect(try schedule.wait() == .exited(0), "\(seen())")
             #expect(whole().count == 2 && names(shelf).count { $0.hasSuffix("-partial") } <= 2, "\(names(shelf))")

@@ -46,7 +46,7 @@ extension ClusterTests {
                 "\(refused)")
             #expect(!files.fileExists(atPath: half.data))
             let allowed = try half.expect("snapshot", "restore", "--allow-partial", "--nodes", "1", partial)
-            #expect(allowed.contains("missing: node 3") && allowed.contains("may be missing"), "\(allowed)")
+            #expect(allowed.contains("missing: node 3") && allowed.contains("may be lost"), "\(allowed)")
 
             // As many nodes as are wanted, each with everything.
             for nodes in [1, 3] {
@@ -67,7 +67,7 @@ extension ClusterTests {
                 let difference = try new.expect("snapshot", "diff", backup, later)
                 #expect(
                     difference.contains("different clusters")
-                        && difference.contains("1 key added, 0 removed, 0 changed, 53 alike"), "\(difference)")
+                        && difference.contains("1 key added, 0 removed, 0 changed, 53 unchanged"), "\(difference)")
                 try new.expect("cluster", "down")
             }
 
@@ -130,7 +130,7 @@ extension ClusterTests {
                 ("node-2.part", part + Data([0]), "node-2.part' is damaged", "a byte too many"),
                 ("node-2.part", Data(), "node-2.part' is damaged", "empty"),
                 ("node-2.part", try bytes("\(good)/node-1.part"), "node-2.part' is the part of node 1", "swapped"),
-                ("node-2.part", try bytes("\(later)/node-2.part"), "node-2.part' is of snapshot", "of a later snapshot"),
+                ("node-2.part", try bytes("\(later)/node-2.part"), "node-2.part' belongs to snapshot", "of a later snapshot"),
                 ("node-2.part", try bytes("\(strange)/node-2.part"), "node-2.part' is not of this", "of another cluster"),
                 ("node-2.part", version(part, 9), "node-2.part' has format version 9", "a newer format"),
                 ("node-2.part", version(part, 0), "node-2.part' has format version 0", "an older format"),
@@ -139,9 +139,9 @@ extension ClusterTests {
                 ("manifest", manifest.dropLast(4096), "manifest' is damaged", "a manifest that is cut"),
                 ("manifest", Data(), "manifest' is damaged", "an empty manifest"),
                 ("manifest", part, "it holds no manifest", "a part for a manifest"),
-                ("manifest", try bytes("\(later)/manifest"), "is of snapshot", "the manifest of a later snapshot"),
+                ("manifest", try bytes("\(later)/manifest"), "belongs to snapshot", "the manifest of a later snapshot"),
                 ("manifest", version(manifest, 9), "manifest' has format version 9", "a newer manifest"),
-                ("manifest", nil, "there is no manifest", "a take that was ended"),
+                ("manifest", nil, "it has no manifest", "a take that was ended"),
             ]
             for bad in cases {
                 let path = "\(cluster.place.path)/bad"
@@ -152,7 +152,7 @@ extension ClusterTests {
                 try files.removeItem(atPath: path)
             }
             try expectRefused(cluster, "\(cluster.place.path)/nothing", "can't open the snapshot", "no directory")
-            try expectRefused(cluster, cluster.data, "holds no snapshot", "a data directory")
+            try expectRefused(cluster, cluster.data, "is not a snapshot", "a data directory")
             // What is damaged can be done without, when that is asked for.
             let healthy = try bytes("\(good)/node-3.part")
             try changed(healthy, at: healthy.count / 2).write(to: URL(fileURLWithPath: "\(good)/node-3.part"))

@@ -30,7 +30,7 @@ extension ClusterTests {
                 ["flushall"], ["snapshot", "take", "--node", "2", "\(first.place.path)/no"], ["export", "\(copy.place.path)/no"],
             ] {
                 let refused = try copy.run(words)
-                #expect(refused.ending == .exited(1) && refused.errors.contains("a node of another cluster"), "\(refused)")
+                #expect(refused.ending == .exited(1) && refused.errors.contains("belongs to another cluster"), "\(refused)")
             }
             #expect(try first.expect("get", "invoice").contains("17"))
             #expect(
@@ -38,7 +38,8 @@ extension ClusterTests {
 
             // The ports are in use, and others are taken as advised; they stay.
             let taken = try copy.run("cluster", "up", "--detach")
-            #expect(taken.ending == .exited(1) && taken.errors.contains("others with --client-port and --peer-port"), "\(taken)")
+            #expect(
+                taken.ending == .exited(1) && taken.errors.contains("other ports with --client-port and --peer-port"), "\(taken)")
             let one = try copy.run("cluster", "start", "2")
             #expect(one.ending == .exited(1) && one.errors.contains("cluster up --client-port PORT"), "\(one)")
             let up = try copy.up()
@@ -65,7 +66,7 @@ extension ClusterTests {
             }
             for option in [["--data", copy], ["--server", "127.0.0.1:\(cluster.clientPort)"]] {
                 let refused = try cluster.run(["del", "invoice"] + option)
-                #expect(refused.ending == .exited(64) && refused.errors.contains("options go before it"), "\(refused)")
+                #expect(refused.ending == .exited(64) && refused.errors.contains("put options first"), "\(refused)")
             }
             #expect(try cluster.expect("get", "invoice").contains("17"))
             try cluster.expect("set", "--data", "text")
@@ -104,7 +105,7 @@ extension ClusterTests {
             try damage(2, of: cluster)
             let up = try cluster.up()
             #expect(up.ending == .exited(0) && up.output.contains("leader"), "\(up)")
-            #expect(up.errors.contains("node 2 does not run") && up.errors.contains("move the directory away"), "\(up)")
+            #expect(up.errors.contains("node 2 failed to start") && up.errors.contains("move the directory away"), "\(up)")
             #expect(try cluster.expect("dbsize").contains("20") && cluster.state(2) == "stopped")
             // As advised.
             try files.moveItem(atPath: "\(cluster.data)/node-2", toPath: "\(cluster.place.path)/away")
@@ -127,7 +128,7 @@ extension ClusterTests {
             // All of it is lost: no new cluster takes its place unasked.
             for node in 1...3 { try files.removeItem(atPath: "\(new.data)/node-\(node)") }
             let empty = try new.run("cluster", "up", "--detach")
-            #expect(empty.ending == .exited(1) && empty.errors.contains("has had data"), "\(empty)")
+            #expect(empty.ending == .exited(1) && empty.errors.contains("had data, but"), "\(empty)")
         }
 
         @Test func aClusterWithAPasswordIsStartedWithoutIt() throws {
@@ -154,7 +155,7 @@ extension ClusterTests {
             let errors = "\(cluster.place.path)/errors"
             let tool = try ChildProcess([Programs.tool, "--data", cluster.data, "set", "a", "b"], output: errors, errors: errors)
             try eventually("it says what it waits for", seen: { TemporaryDirectory.tail(errors) }) {
-                TemporaryDirectory.tail(errors).contains("a majority of the nodes must run")
+                TemporaryDirectory.tail(errors).contains("a quorum of nodes must be running")
             }
             try cluster.expect("cluster", "start", "\(last % 3 + 1)")
             #expect(try tool.wait() == .exited(0) && TemporaryDirectory.tail(errors).contains("OK"))

@@ -55,7 +55,7 @@ extension ClusterTests {
 
             // Stopped and started again it has its data.
             let taken = try cluster.run("cluster", "up", "--detach")
-            #expect(taken.ending == .exited(1) && taken.errors.contains("running already"), "\(taken)")
+            #expect(taken.ending == .exited(1) && taken.errors.contains("already running"), "\(taken)")
             try cluster.expect("cluster", "down")
             #expect(try (1...3).allSatisfy { try cluster.state($0) == "stopped" })
             let nothing = try cluster.run("get", "greeting")
@@ -103,7 +103,7 @@ extension ClusterTests {
             #expect(try cluster.state(1) == "stopped")
             try cluster.expect("cluster", "start", "1")
             let again = try cluster.run("cluster", "start", "1")
-            #expect(again.ending == .exited(1) && again.errors.contains("node 1 is running already"), "\(again)")
+            #expect(again.ending == .exited(1) && again.errors.contains("node 1 is already running"), "\(again)")
             try cluster.expect("cluster", "down")
         }
 

@@ -23,7 +23,7 @@ extension ClusterTests {
                 try Transfer.expectEqual(client, inside)
                 // Once more: nothing is overwritten without being asked for, and everything is with it.
                 let again = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "import", file])
-                #expect(again.ending == .exited(1) && again.output.contains("\(Transfer.keys) were there already"), "\(again)")
+                #expect(again.ending == .exited(1) && again.output.contains("\(Transfer.keys) already existed"), "\(again)")
                 let over = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "import", "--replace", file])
                 #expect(over.ending == .exited(0), "\(over)")
                 try Transfer.expectEqual(client, inside)
@@ -33,9 +33,9 @@ extension ClusterTests {
                 let target = try RedisProcess(prepare: { path in
                     let exported = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "export", path])
                     #expect(exported.ending == .exited(0), "\(exported)")
-                    #expect(exported.output.contains("1 hashes had fields with deadlines"), "\(exported)")
+                    #expect(exported.output.contains("1 hashes had fields with a TTL"), "\(exported)")
                     let refused = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "export", path])
-                    #expect(refused.ending == .exited(1) && refused.errors.contains("is there already"), "\(refused)")
+                    #expect(refused.ending == .exited(1) && refused.errors.contains("already exists"), "\(refused)")
                 })
                 try Transfer.expectEqual(client, try target.client())
                 client = try source.client()
@@ -59,22 +59,22 @@ extension ClusterTests {
                 #expect(try other.call("FUNCTION", "LIST").elements == [])
                 let first = try Run(server + ["import", "--replace", file])
                 #expect(
-                    first.ending == .exited(0) && first.output.contains("2 of 2 libraries of functions were loaded"), "\(first)")
+                    first.ending == .exited(0) && first.output.contains("2 of 2 function libraries were loaded"), "\(first)")
                 #expect(try other.call("FCALL", "two", "0").text == "two")
                 let again = try Run(server + ["import", file])
-                #expect(again.ending == .exited(1) && again.output.contains("  2 libraries were there already"), "\(again)")
+                #expect(again.ending == .exited(1) && again.output.contains("  2 libraries already existed"), "\(again)")
                 // A function of the same name in another library is refused, not replaced.
                 _ = try other.call("FUNCTION", "FLUSH")
                 _ = try other.call(
                     "FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 'own' end)")
                 let refused = try Run(server + ["import", "--replace", file])
                 #expect(
-                    refused.ending == .exited(1) && refused.output.contains("the first: ERR Function one already exists"),
+                    refused.ending == .exited(1) && refused.output.contains("first error: ERR Function one already exists"),
                     "\(refused)")
 
                 let target = try RedisProcess(prepare: { path in
                     let exported = try Run(server + ["export", path])
-                    #expect(exported.ending == .exited(0) && exported.output.contains("2 libraries of functions"), "\(exported)")
+                    #expect(exported.ending == .exited(0) && exported.output.contains("2 function libraries"), "\(exported)")
                 })
                 let copy = try target.client()
                 #expect(try copy.call("FCALL", "one", "0").text == "own")
@@ -128,11 +128,11 @@ extension ClusterTests {
                     lines.first?.hasPrefix("imported 3 of 7 keys from '\(file)' (RDB version 14, redis 8.2.31m3) in ") == true)
                 #expect(
                     Array(lines.dropFirst()) == [
-                        "  1 were collections without elements, which are no keys",
+                        "  1 were empty collections and were skipped",
                         "  1 were refused; the first, \"bad\\x1b[2J\": ERR Bad data format: a packed collection is damaged",
-                        "  skipped, as it can't be taken: libraries of functions as release candidates of Redis 7.0 have them, 1",
-                        "  skipped, as it can't be taken: arrays, 1",
-                        "  skipped, as it can't be taken: keys of database 17 (a cluster has 0 to 15), 1",
+                        "  skipped 1 as unsupported: function libraries in the Redis 7.0 release candidate format",
+                        "  skipped 1 as unsupported: arrays",
+                        "  skipped 1 as unsupported: keys of database 17 (a cluster has 0 to 15)",
                     ])
                 // A part of the file alone, whose one flaw the operator knows of.
                 let part = Array("REDIS0014".utf8) + records[1] + string("c", "3") + [255] + [UInt8](repeating: 0, count: 8)

@@ -85,12 +85,13 @@ import Client
     }
 
     @Test(arguments: [
-        ("{}", "'format' is missing"), ("{\"format\": 2}", "it has format 2"), ("", "at its end: expected a value"),
-        ("{\"format\": 1} x", "at byte 14: expected nothing more"), ("{\"format\" 1}", "at byte 10: expected ':'"),
-        ("[1, 2", "at its end: expected ',' or ']'"), ("{1: 2}", "at byte 1: expected a name in quotes"),
+        ("{}", "'format' is missing"), ("{\"format\": 2}", "format 2 is not supported"),
+        ("", "at the end of the file: expected a value"),
+        ("{\"format\": 1} x", "at byte 14: expected the end of the file"), ("{\"format\" 1}", "at byte 10: expected ':'"),
+        ("[1, 2", "at the end of the file: expected ',' or ']'"), ("{1: 2}", "at byte 1: expected a name in quotes"),
         ("[01]", "at byte 1: expected a value"), ("[+1]", "expected a value"), ("[inf]", "expected a value"),
         ("[0x1]", "expected a value"), ("[1.]", "expected a value"), ("[truer]", "expected a value"),
-        ("\"a", "at its end: expected '\"'"), ("\"\\x\"", "an escape that there is"), ("\"\\ud800\"", "both halves"),
+        ("\"a", "at the end of the file: expected '\"'"), ("\"\\x\"", "a valid escape"), ("\"\\ud800\"", "surrogate pair"),
         ("\"\n\"", "no control character"), (String(repeating: "[", count: 100), "at most 64 deep"),
     ])
     func whatIsWrongIsSaid(_ text: String, _ expected: String) {
@@ -147,7 +148,7 @@ import Client
         let lines = StatusText.table(try status()).split(separator: "\n", omittingEmptySubsequences: false)
         #expect(
             lines == [
-                "NODE  CLIENTS AT      PID  STATE    ROLE    TERM  LEADER  COMMIT  APPLIED  LAG  LOG      CLIENTS  KEYS",
+                "NODE  CLIENT ADDRESS  PID  STATE    ROLE    TERM  LEADER  COMMIT  APPLIED  LAG  LOG      CLIENTS  KEYS",
                 "1     127.0.0.1:7001  41   running  leader  5     1       90      90       0    3.0 MiB  2        7",
                 "2     127.0.0.1:7002  42   running  leader  4     2       60      50       40   -        -        -",
                 "3     127.0.0.1:7003  -    stopped  -       -     -       -       -        -    -        -        -",

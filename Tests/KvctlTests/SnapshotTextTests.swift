@@ -82,15 +82,15 @@ import Transfer
             after: side("new", "00", 1_795_273_446_250, [figures(1, "follower", applied: 20, digest: "y")]), data: data())
         #expect(
             difference.text == """
-                old: snapshot 5, 2026-11-21 15:04:05.000 UTC, complete, a point in real time
-                new: snapshot 5, 2026-11-21 15:04:06.250 UTC, complete, a point in real time
+                old: snapshot 5, 2026-11-21 15:04:05.000 UTC, complete, strict (point in time)
+                new: snapshot 5, 2026-11-21 15:04:06.250 UTC, complete, strict (point in time)
                 the same cluster, 1.250 s later
-                NODE  RUN           ROLE                 TERM          COMMIT         APPLIED        KEYS          DIGEST
+                NODE  INCARNATION   ROLE                 TERM          COMMIT         APPLIED        KEYS          DIGEST
                 1     1             leader -> follower   3             10 -> 20       10 -> 20       2             differs
                 2     1 -> missing  follower -> missing  3 -> missing  10 -> missing  10 -> missing  2 -> missing  -
                 data, as restored: entry 10 of node 1 -> entry 20 of node 1
-                  new can't be restored (a reason); what node 1 has applied is compared
-                  2 keys added, 0 removed, 1 changed, 1,234 alike
+                  new can't be restored (a reason); comparing the applied state of node 1 instead
+                  2 keys added, 0 removed, 1 changed, 1,234 unchanged
                   added:
                     "a": hash, 2 fields, version 8
                     … and 1 more (--keys)
@@ -153,14 +153,14 @@ import Transfer
         let picture = picture([0, 100], [marker(1, 2, nil), marker(2, 1, nil)])
         let places = picture.places()
         #expect(places.arrivals == [100, 125] && places.hasGuesses)
-        #expect(picture.clockNotes(places).contains { $0.contains("guess") })
+        #expect(picture.clockNotes(places).contains { $0.contains("estimated") })
     }
 
     @Test func thePictureHasEverythingAndNothingFromOutside() {
         let many = SpaceTime.Flight(from: 1, to: 2, count: 12, bytes: 2048, frames: ["append", "heartbeat", "append"])
         let one = SpaceTime.Flight(from: 2, to: 1, count: 2, bytes: 10, frames: ["commands", "commands"])
         var drawn = picture([0, 100, nil], [marker(1, 2, 0), marker(2, 1, 250)], [many, one])
-        drawn.markers.append(SpaceTime.Marker(from: 3, to: 1, arrivedAfter: 400, absence: "none within the time limit"))
+        drawn.markers.append(SpaceTime.Marker(from: 3, to: 1, arrivedAfter: 400, absence: "timed out"))
         let svg = drawn.svg
         #expect(svg.hasPrefix("<svg ") && svg.hasSuffix("</svg>\n"))
         for word in [

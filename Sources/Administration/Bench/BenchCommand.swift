@@ -54,10 +54,10 @@ struct BenchCommand {
         let status = try ClusterStatus.chosen(values)
         let running = status.nodes.filter { $0.state == .running }.map { $0.client }
         if running.isEmpty {
-            throw Failure("no node of the cluster in '\(ClusterFile.place(values))' answers; see 'kvctl cluster status'")
+            throw Failure("no node of the cluster in '\(ClusterFile.place(values))' responds; see 'kvctl cluster status'")
         }
         if values[Tool.allNodes] { return running }
-        guard let leader = status.leader else { throw Failure("no node says that it leads; see 'kvctl status'") }
+        guard let leader = status.leader else { throw Failure("the cluster has no leader; see 'kvctl status'") }
         return [leader.client]
     }
 
@@ -70,16 +70,17 @@ struct BenchCommand {
         }
         isJSON ? printJSON() : printSummary()
         if overdue > 0 {
-            Console.error("\(overdue) requests were due and found no connection free; take more clients or a lower rate\n")
+            Console.error(
+                "\(overdue) requests were not sent because every connection was busy; raise --clients or lower --rate\n")
         }
-        if errors > 0 { Console.error("\(errors) error replies; the first: \(firstError)\n") }
+        if errors > 0 { Console.error("\(errors) error replies; first error: \(firstError)\n") }
         return errors > 0 ? 1 : 0
     }
 
     private var headline: String {
         var text = "\(load.workload.rawValue.uppercased()), \(load.clients) clients, pipeline \(load.pipeline), "
         if load.workload == .mixed { text += "\(fixed(load.readRatio * 100, 0)) % reads, " }
-        if load.workload != .incr { text += "values of \(load.valueBytes) bytes, " }
+        if load.workload != .incr { text += "\(load.valueBytes)-byte values, " }
         if let rate = load.rate { text += "\(grouped(rate)) requests/s, " }
         text += "\(grouped(Double(load.keys))) keys, \(rounds) round\(rounds == 1 ? "" : "s") of "
         switch end {
@@ -170,7 +171,7 @@ struct BenchCommand {
             let b = RoundFigures.median(targets[1].rounds)
             Console.output(
                 Colour.bold.paint("A / B    throughput \(fixed(ratio.median, 3))")
-                    + " (pairs from \(fixed(ratio.min, 3)) to \(fixed(ratio.max, 3)))"
+                    + " (range \(fixed(ratio.min, 3)) to \(fixed(ratio.max, 3)))"
                     + (b.p99 > 0 ? ", p99 \(fixed(a.p99 / b.p99, 2))" : "") + "\n")
         }
     }

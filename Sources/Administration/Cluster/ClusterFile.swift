@@ -66,7 +66,7 @@ package struct ClusterFile: Equatable, Sendable {
         let count = request.nodes ?? ClusterFile.defaults.nodes
         let clientPort = request.clientPort ?? ClusterFile.defaults.clientPort
         let peerPort = request.peerPort ?? ClusterFile.defaults.peerPort
-        check(count > 0, "a cluster has nodes")
+        check(count > 0, "a cluster has at least one node")
         try ClusterFile.requirePorts(count, clientPort, peerPort)
         httpPort = request.httpPort
         self.clusterID = clusterID.description
@@ -87,11 +87,11 @@ package struct ClusterFile: Equatable, Sendable {
 
     private static func requirePorts(_ count: Int, _ clientPort: Int, _ peerPort: Int) throws(Failure) {
         guard clientPort + count <= 65536, peerPort + count <= 65536 else {
-            throw .usage("\(count) ports from \(max(clientPort, peerPort)) on would end above 65535")
+            throw .usage("\(count) consecutive ports starting at \(max(clientPort, peerPort)) would exceed 65535")
         }
         if abs(clientPort - peerPort) < count {
             throw .usage(
-                "the ports of clients (\(clientPort) to \(clientPort + count - 1)) and of peers (\(peerPort) to "
+                "the client ports (\(clientPort) to \(clientPort + count - 1)) and peer ports (\(peerPort) to "
                     + "\(peerPort + count - 1)) overlap: change --client-port or --peer-port")
         }
     }
@@ -134,11 +134,11 @@ package struct ClusterFile: Equatable, Sendable {
     /// - Throws: what is missing or wrong.
     package init(_ json: JSONValue) throws(Failure) {
         func need<Value>(_ value: Value?, _ name: String) throws(Failure) -> Value {
-            guard let value else { throw Failure("'\(name)' is missing or of another kind") }
+            guard let value else { throw Failure("'\(name)' is missing or has the wrong type") }
             return value
         }
         format = try need(json["format"]?.integer, "format")
-        guard format == 1 else { throw Failure("it has format \(format), which this kvctl does not know") }
+        guard format == 1 else { throw Failure("format \(format) is not supported by this kvctl") }
         clusterID = try need(json["clusterID"]?.string, "clusterID")
         logLevel = try need(json["logLevel"]?.string, "logLevel")
         // Earlier releases did not note it.
@@ -155,7 +155,9 @@ package struct ClusterFile: Equatable, Sendable {
                     peer: try need((node["peer"]?.string).flatMap { Address(argument: $0) }, "peer"),
                     directory: try need(node["directory"]?.string, "directory")))
         }
-        guard !nodes.isEmpty, ClusterID(text: clusterID) != nil else { throw Failure("it names no nodes or no cluster id") }
+        guard !nodes.isEmpty, ClusterID(text: clusterID) != nil else {
+            throw Failure("it lists no nodes or has an invalid cluster ID")
+        }
     }
 
 }
@@ -178,8 +180,8 @@ struct ClusterDirectory {
     func file() throws(Failure) -> ClusterFile {
         guard let file = try fileIfPresent() else {
             throw Failure(
-                "there is no cluster in '\(path)' (no cluster.json); start one with 'kvctl cluster up', name its directory with "
-                    + "--data, or a server with --server HOST:PORT")
+                "there is no cluster in '\(path)' (no cluster.json); start one with 'kvctl cluster up', or pass "
+                    + "--data DIR or --server HOST:PORT")
         }
         return file
     }
@@ -188,7 +190,7 @@ struct ClusterDirectory {
     func fileIfPresent() throws(Failure) -> ClusterFile? {
         guard let bytes = try readFile(filePath) else { return nil }
         do throws(Failure) { return try ClusterFile(JSONValue(bytes)) } catch {
-            throw Failure("'\(filePath)' can't be used: \(error.message)")
+            throw Failure("'\(filePath)' is invalid: \(error.message)")
         }
     }
 

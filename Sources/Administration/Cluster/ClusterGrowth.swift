@@ -18,13 +18,14 @@ enum ClusterGrowth {
         let id = try service.add("\(peer)")
         let node = ClusterFile.Node(id: id, client: client, peer: peer, directory: "node-\(id)")
         guard isAbsent(directory.directory(of: node)) else {
-            throw Failure("'\(directory.directory(of: node))' is there already, of another cluster: move it away, and try again")
+            throw Failure(
+                "'\(directory.directory(of: node))' already exists and belongs to another cluster; move it away and try again")
         }
         cluster.nodes.append(node)
         try directory.write(cluster)
         let process = try directory.start(node, in: cluster, server: server)
         let isShown = !values[Tool.json]
-        if isShown { Console.output("node \(id) runs (pid \(process.id)) and learns…\n") }
+        if isShown { Console.output("node \(id) started (pid \(process.id)) and is catching up as a learner…\n") }
         service = MemberService(of: cluster)
         let votes = try service.waitForVote(of: id, seconds: values[Tool.wait], isShown: isShown)
         if values[Tool.json] {
@@ -34,9 +35,9 @@ enum ClusterGrowth {
                     ("votes", "\(votes)"),
                 ]) + "\n")
         } else if votes {
-            Console.output("node \(id) votes; clients connect to it at \(client)\n")
+            Console.output("node \(id) is now a voter; its client address is \(client)\n")
         } else {
-            Console.output("node \(id) still learns; '\(directory.tool) member list' shows how far it is\n")
+            Console.output("node \(id) is still a learner; '\(directory.tool) member list' shows its progress\n")
         }
         return 0
     }
@@ -52,7 +53,9 @@ enum ClusterGrowth {
         guard let node = cluster.nodes.first(where: { $0.id == id }) else {
             throw .usage("there is no node \(id): this cluster has \(cluster.nodeNames)")
         }
-        if cluster.nodes.count == 1 { throw .usage("node \(id) is the whole cluster: 'kvctl cluster down' stops it") }
+        if cluster.nodes.count == 1 {
+            throw .usage("node \(id) is the only node and can't be removed; to stop it, run 'kvctl cluster down'")
+        }
         var service = MemberService(of: cluster)
         // An earlier attempt may have come so far.
         if try service.members().contains(where: { $0.id == id }) { try service.remove(id) }
@@ -60,7 +63,7 @@ enum ClusterGrowth {
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)"), ("directory", JSON.string(directory.directory(of: node)))]) + "\n")
         } else {
-            Console.output("node \(id) is removed; nobody needs '\(directory.directory(of: node))' any more\n")
+            Console.output("node \(id) was removed; you can delete '\(directory.directory(of: node))'\n")
         }
         return 0
     }

@@ -35,8 +35,8 @@ struct ClusterUp {
         if var present = try directory.fileIfPresent() {
             if let nodes = request.nodes, nodes != present.nodes.count {
                 throw .usage(
-                    "the cluster in '\(directory.path)' has \(counted(present.nodes.count, "node")), not \(nodes). Leave --nodes out to start it as it "
-                        + "is. One of another size is made with --data, empty, or of a snapshot with 'kvctl snapshot restore --nodes \(nodes)'"
+                    "the cluster in '\(directory.path)' has \(counted(present.nodes.count, "node")), not \(nodes). Omit --nodes to start it. "
+                        + "For a cluster of another size, pass a new --data directory, or run 'kvctl snapshot restore --nodes \(nodes)'"
                 )
             }
             try present.move(to: request)
@@ -52,8 +52,8 @@ struct ClusterUp {
             isNew = true
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
-                    "'\(directory.directory(of: node))' is there and no cluster.json: a restoration was interrupted, or the file is lost. "
-                        + "A new cluster is not made over what there is: put the file back (a copy of any time will do), or name another directory with --data"
+                    "'\(directory.directory(of: node))' exists but cluster.json is missing: a restore was interrupted or the file was lost. "
+                        + "kvctl won't create a cluster over existing data. Put the file back (any earlier copy works), or pass another --data directory"
                 )
             }
         }
@@ -68,7 +68,7 @@ struct ClusterUp {
     static func drawNumber() throws(Failure) -> UInt64 {
         var word: UInt64 = 0
         let count = withUnsafeMutableBytes(of: &word) { getrandom($0.baseAddress, $0.count, 0) }
-        if count != 8 { throw .system("can't draw a random number") }
+        if count != 8 { throw .system("can't generate a random number") }
         return word
     }
 
@@ -78,18 +78,18 @@ struct ClusterUp {
         if running.count == cluster.nodes.count {
             let names = running.map { "node \($0.0.id)" }.joined(separator: ", ")
             throw Failure(
-                "the cluster in '\(directory.path)' is running already (\(names)); see '\(directory.tool) cluster status', stop it with "
+                "the cluster in '\(directory.path)' is already running (\(names)); see '\(directory.tool) cluster status', or stop it with "
                     + "'\(directory.tool) cluster down'")
         }
         for (node, process) in running { processes[node.id] = process }
         starting = cluster.nodes.filter { processes[$0.id] == nil }
         if running.isEmpty && noted.hasData && !cluster.nodes.contains(where: { directory.hasData($0) }) {
             throw Failure(
-                "the cluster in '\(directory.path)' has had data, and the directories of all its nodes are gone or empty: it would begin anew "
-                    + "with nothing. Put them back, or restore a snapshot into a new directory. If nothing in it is needed, remove '\(directory.path)' first"
+                "the cluster in '\(directory.path)' had data, but all its node directories are missing or empty, so it would start "
+                    + "with no data. Put the directories back, or restore a snapshot into a new directory. To start from scratch, remove '\(directory.path)' first"
             )
         }
-        try ClusterUp.requireFreePorts(of: starting) { _ in "choose others with --client-port and --peer-port" }
+        try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         try makeDirectory(directory.path)
         let lock = try directory.lock()
         if try directory.fileIfPresent() != noted { try directory.write(noted) }
@@ -99,7 +99,7 @@ struct ClusterUp {
             close(lock)
             let isQuiet = values[Tool.json]
             if !isQuiet {
-                Console.output("\(isNew ? "made" : "found") the cluster in '\(directory.path)', waiting for a leader…\n")
+                Console.output("\(isNew ? "created" : "found") the cluster in '\(directory.path)', waiting for a leader…\n")
             }
             guard let status = try waitForLeader(seconds: values[Tool.wait]) else {
                 stopStarted()
@@ -112,8 +112,8 @@ struct ClusterUp {
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + hints(status, values))
             for (node, words) in lost {
                 Console.error(
-                    Colour.red.paint("node \(node) does not run, the others go on without it. ") + words
-                        + "\nWhen that is mended: \(directory.tool) cluster start \(node)\n")
+                    Colour.red.paint("node \(node) failed to start; the other nodes continue without it. ") + words
+                        + "\nAfter fixing the problem, run: \(directory.tool) cluster start \(node)\n")
             }
         } catch {
             // What was started here is not left behind half up.
@@ -130,8 +130,8 @@ struct ClusterUp {
     static func requireFreePorts(of nodes: [ClusterFile.Node], _ advice: (String) -> String) throws(Failure) {
         for node in nodes {
             try ClusterDirectory.requireFree(
-                node.client, purpose: "clients of node \(node.id)", advice: advice("--client-port"))
-            try ClusterDirectory.requireFree(node.peer, purpose: "peers of node \(node.id)", advice: advice("--peer-port"))
+                node.client, purpose: "client port of node \(node.id)", advice: advice("--client-port"))
+            try ClusterDirectory.requireFree(node.peer, purpose: "peer port of node \(node.id)", advice: advice("--peer-port"))
         }
     }
 
@@ -142,22 +142,22 @@ struct ClusterUp {
         if values[Tool.data] != Tool.dataDefault { tool += " --data \(shellWord(values[Tool.data]))" }
         let leader = status.leader ?? status.nodes[0]
         var lines = [
-            ("redis-cli -p \(leader.client.port)", "any Redis client, on any node"),
-            ("\(tool) set greeting hello", "the same without redis-cli"),
-            ("\(tool) cluster kill \(leader.id)", "end the leader the hard way, and go on"),
-            ("\(tool) cluster status", "see who leads now"),
+            ("redis-cli -p \(leader.client.port)", "connect any Redis client to any node"),
+            ("\(tool) set greeting hello", "send a command without redis-cli"),
+            ("\(tool) cluster kill \(leader.id)", "crash the leader to see a failover"),
+            ("\(tool) cluster status", "show the new leader"),
         ]
         if let page = cluster.nodes.first.flatMap(cluster.http) {
-            lines.append(("http://\(page)/", "the cluster, live, in a browser"))
+            lines.append(("http://\(page)/", "open the live dashboard"))
         }
-        if values[Tool.detach] { lines.append(("\(tool) cluster down", "stop it; the data stays")) }
+        if values[Tool.detach] { lines.append(("\(tool) cluster down", "stop the cluster and keep its data")) }
         let width = lines.map { $0.0.count }.max() ?? 0
         var text = "\nTry next:\n"
         for (command, meaning) in lines {
             text +=
                 "    " + command + String(repeating: " ", count: width - command.count + 3) + Colour.faint.paint(meaning) + "\n"
         }
-        return values[Tool.detach] ? text : text + "Ctrl-C stops the cluster. Its data stays in '\(values[Tool.data])'.\n"
+        return values[Tool.detach] ? text : text + "Ctrl-C stops the cluster. Its data is kept in '\(values[Tool.data])'.\n"
     }
 
     /// Waits until a node leads and all that live know it; nil when a stop signal came first. A minority that can't run is no reason to stop
@@ -182,7 +182,7 @@ struct ClusterUp {
             // Whether they have a leader can't be seen, and is no reason to stop them.
             let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
             if let first = advice.first, advice.count >= processes.count {
-                Console.error("the nodes run, and refuse to say how they are. \(first)\n")
+                Console.error("the nodes are running but denied access to their status. \(first)\n")
                 return status
             }
             let isLate = deadline < monotonicNow()
@@ -203,8 +203,8 @@ struct ClusterUp {
         let returning = status.nodes.count { $0.text("standing") == "returning" }
         if returning <= status.nodes.count / 2 { return "" }
         return
-            "most nodes came back with less than they had, and wait for a majority that is whole. Bring the other directories back, or make a new "
-            + "cluster from the node that has its data: docs/guides/backup.md, \"A node that lost its disk\"\n"
+            "most nodes lost data and can't resync without a healthy quorum. Put their data directories back, or create a new "
+            + "cluster from the node that still has its data: see docs/guides/backup.md\n"
     }
 
     private func isMajority(_ count: Int) -> Bool { count > cluster.nodes.count / 2 }
@@ -228,7 +228,7 @@ struct ClusterUp {
             }
             for node in cluster.nodes { report(node, endings) }
             if processes.isEmpty {
-                Console.output("no node is left; start again with '\(directory.tool) cluster up'\n")
+                Console.output("all nodes have exited; restart them with '\(directory.tool) cluster up'\n")
                 return 1
             }
         }
@@ -238,14 +238,14 @@ struct ClusterUp {
     private mutating func report(_ node: ClusterFile.Node, _ endings: [pid_t: ProcessEnding]) {
         if let process = processes[node.id], process.state == .stopped {
             processes[node.id] = nil
-            let how = endings[process.id]?.text ?? "is gone"
+            let how = endings[process.id]?.text ?? "exited"
             Console.error(
                 Colour.red.paint("node \(node.id) (pid \(process.id)) \(how)")
                     + "; start it with '\(directory.tool) cluster start \(node.id)'\n")
         }
         if processes[node.id] == nil, let process = directory.process(of: node) {
             processes[node.id] = process
-            Console.output("node \(node.id) runs again (pid \(process.id))\n")
+            Console.output("node \(node.id) is running again (pid \(process.id))\n")
         }
     }
 

@@ -73,12 +73,12 @@ private struct JSONReader {
 
     mutating func whole() throws(Failure) -> JSONValue {
         let value = try value(depth: 0)
-        if next() != nil { throw wrong("nothing more") }
+        if next() != nil { throw wrong("the end of the file") }
         return value
     }
 
     private func wrong(_ expected: String) -> Failure {
-        Failure("\(position < bytes.count ? "at byte \(position)" : "at its end"): expected \(expected)")
+        Failure("\(position < bytes.count ? "at byte \(position)" : "at the end of the file"): expected \(expected)")
     }
 
     /// The next byte that is no white space.
@@ -94,7 +94,7 @@ private struct JSONReader {
     }
 
     private mutating func value(depth: Int) throws(Failure) -> JSONValue {
-        if depth > JSONReader.depthMax { throw wrong("lists in lists at most \(JSONReader.depthMax) deep") }
+        if depth > JSONReader.depthMax { throw wrong("nesting at most \(JSONReader.depthMax) deep") }
         switch next() {
         case UInt8(ascii: "{"): return .object(try members(depth: depth))
         case UInt8(ascii: "["):
@@ -165,7 +165,7 @@ private struct JSONReader {
             if byte < 0x20 { throw wrong("no control character in a string") }
             position += 1
             if byte == UInt8(ascii: "\"") {
-                guard let string = String(validating: text, as: UTF8.self) else { throw wrong("UTF-8 before it") }
+                guard let string = String(validating: text, as: UTF8.self) else { throw wrong("a valid UTF-8 string") }
                 return string
             }
             if byte == UInt8(ascii: "\\") { try escape(&text) } else { text.append(byte) }
@@ -192,12 +192,12 @@ private struct JSONReader {
             {
                 position += 2
                 let second = UInt32(try unit())
-                guard second >> 10 == 0x37 else { throw wrong("the second half of a character") }
+                guard second >> 10 == 0x37 else { throw wrong("a low surrogate") }
                 code = 0x10000 + (code & 0x3FF) << 10 + (second & 0x3FF)
             }
-            guard let scalar = Unicode.Scalar(code) else { throw wrong("both halves of a character") }
+            guard let scalar = Unicode.Scalar(code) else { throw wrong("a complete surrogate pair") }
             text += Array(String(Character(scalar)).utf8)
-        default: throw wrong("an escape that there is")
+        default: throw wrong("a valid escape")
         }
     }
 

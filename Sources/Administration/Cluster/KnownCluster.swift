@@ -30,7 +30,7 @@ extension ClusterFile {
     /// The cluster of a node that has answered.
     private init(of node: NodeStatus) throws(Failure) {
         guard let clusterID = node.text("cluster-id").flatMap({ ClusterID(text: $0) }) else {
-            throw Failure("\(node.client) does not say of which cluster it is")
+            throw Failure("\(node.client) did not report its cluster ID")
         }
         try self.init(Request(nodes: 1), clusterID: clusterID)
         nodes = [Node(id: node.id, client: node.client, peer: node.client, directory: "")]
@@ -51,7 +51,7 @@ extension ClusterFile {
         // Releases without KV.MEMBER have INFO alone; a user for backups may have KV.MEMBER LIST alone.
         if reply.isError {
             guard let members = ClusterMember.known(to: node.client) else {
-                throw Failure("\(node.client) does not name the other nodes: \(reply.text ?? "error")")
+                throw Failure("\(node.client) did not list the other nodes: \(reply.text ?? "error")")
             }
             for member in members where member.id != node.id && member.isLinked {
                 if let client = member.client { nodes.append(Node(id: member.id, client: client, peer: client, directory: "")) }

@@ -132,11 +132,11 @@ extension ClusterDirectory {
     static func serverPath() throws(Failure) -> String {
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count - 1)
-        if count <= 0 { throw .system("can't find this program's own file") }
+        if count <= 0 { throw .system("can't find the path of the kvctl binary") }
         let own = String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
         let path = own[..<(own.lastIndex(of: "/") ?? own.startIndex)] + "/kvd"
         if access(String(path), X_OK) != 0 {
-            throw Failure("there is no kvd beside kvctl ('\(path)'); build it with 'swift build -c release --product kvd'")
+            throw Failure("kvd was not found next to kvctl ('\(path)'); build it with 'swift build -c release --product kvd'")
         }
         return String(path)
     }
@@ -175,7 +175,7 @@ extension ClusterDirectory {
         let code = posix_spawn(&id, server, &actions, &attributes, &words, Glibc.environ)
         if code != 0 { throw .system("can't start node \(node.id) ('\(server)', output to '\(logPath(of: node))')", code) }
         guard let process = NodeProcess(id: id) else {
-            throw Failure("node \(node.id) ended at once; \(lastWords(of: node))")
+            throw Failure("node \(node.id) exited immediately; \(lastWords(of: node))")
         }
         try writeFile(processPath(of: node), Array(process.text.utf8))
         return process
@@ -187,7 +187,7 @@ extension ClusterDirectory {
         guard let bytes = try? readFile(path), !bytes.isEmpty else { return "its log '\(path)' is empty" }
         let text = String(decoding: bytes.suffix(16 << 10), as: UTF8.self)
         let last = text.split(separator: "\n").suffix(lines).map { "    " + $0 }
-        return "the end of its log '\(path)':\n" + last.joined(separator: "\n")
+        return "last lines of its log '\(path)':\n" + last.joined(separator: "\n")
     }
 
     /// Whether a port of this machine can be listened on.
@@ -200,7 +200,7 @@ extension ClusterDirectory {
                 // Of a name's addresses the node takes those that the machine has, and says so when that is none.
                 case .listen(_, let code) where BoundSocket.isAbsence(code): continue
                 case .listen(_, EADDRINUSE):
-                    throw Failure("\(address) (\(purpose)) is in use by another program; \(advice)")
+                    throw Failure("\(address) (\(purpose)) is already in use; \(advice)")
                 case .listen(_, let code): throw .system("can't listen on \(address) (\(purpose))", code)
                 default: throw Failure("\(error)")
                 }

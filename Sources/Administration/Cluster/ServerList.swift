@@ -12,7 +12,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
         if addresses.count != found.count { return nil }
     }
 
-    package static var expectation: String { "HOST:PORT, or several with commas between them" }
+    package static var expectation: String { "HOST:PORT, or a comma-separated list of them" }
     package var argumentText: String { description }
     package var description: String { addresses.map { "\($0)" }.joined(separator: ",") }
 
@@ -26,7 +26,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
                 return address
             } catch { reasons.append(error.message) }
         }
-        throw Failure("none of the servers answers: \(reasons.joined(separator: "; "))")
+        throw Failure("none of the servers responded: \(reasons.joined(separator: "; "))")
     }
 
     /// What a cluster's server says of itself.
@@ -35,7 +35,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
         do throws(Failure) { return try NodeStatus(of: address) } catch {
             if let advice = NodeStatus.accessAdvice(error.message) { throw Failure("\(error.message)\n\(advice)") }
             if addresses.count > 1 { throw error }
-            throw Failure("\(error.message). Name another node of the cluster, or several: --server HOST:PORT,HOST:PORT")
+            throw Failure("\(error.message). Try another node, or list several: --server HOST:PORT,HOST:PORT")
         }
     }
 }

@@ -72,7 +72,7 @@ enum ClusterCommands {
                     process.signal(SIGKILL)
                     allGood = false
                     Console.error(
-                        "node \(node.id) (pid \(process.id)) did not end within \(stopTimeout.rawValue / 1_000_000_000) s: killed\n"
+                        "node \(node.id) (pid \(process.id)) did not exit within \(stopTimeout.rawValue / 1_000_000_000) s and was killed\n"
                     )
                 }
                 return !late
@@ -110,7 +110,7 @@ enum ClusterCommands {
         let deadline = monotonicNow() + .milliseconds(5000)
         while !reached(process.state) {
             if deadline < monotonicNow() {
-                throw Failure("node \(node.id) (pid \(process.id)) is \(process.state.rawValue) still")
+                throw Failure("node \(node.id) (pid \(process.id)) is still \(process.state.rawValue)")
             }
             poll(nil, 0, 5)
         }
@@ -124,12 +124,12 @@ enum ClusterCommands {
         let cluster = try directory.file()
         let node = try node(values, cluster)
         if let (_, process) = try directory.running([node]).first {
-            throw Failure("node \(node.id) is \(process.state.rawValue) already (pid \(process.id))")
+            throw Failure("node \(node.id) is already \(process.state.rawValue) (pid \(process.id))")
         }
         let lock = try directory.lock()
         defer { close(lock) }
         try ClusterUp.requireFreePorts(of: [node]) {
-            "stop that one, or give the cluster other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
+            "stop the program that uses it, or move the cluster to other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
         }
         let process = try directory.start(node, in: cluster, server: try ClusterDirectory.serverPath())
         let deadline = monotonicNow() + .milliseconds(UInt64(values[Tool.wait]) * 1000)
@@ -143,11 +143,11 @@ enum ClusterCommands {
             }
             if deadline < monotonicNow() {
                 throw Failure(
-                    "node \(node.id) (pid \(process.id)) runs but does not answer yet; \(directory.lastWords(of: node))")
+                    "node \(node.id) (pid \(process.id)) is running but not responding yet; \(directory.lastWords(of: node))")
             }
             poll(nil, 0, 20)
         }
-        Console.output("node \(node.id) runs (pid \(process.id))\n")
+        Console.output("node \(node.id) started (pid \(process.id))\n")
         return 0
     }
 }
@@ -162,9 +162,9 @@ struct ProcessEnding: Equatable {
         let code = (status >> 8) & 0xFF
         isGood = status == 0
         if signal != 0 {
-            text = "was ended by signal \(signal) (\(String(cString: strsignal(signal))))"
+            text = "was killed by signal \(signal) (\(String(cString: strsignal(signal))))"
         } else {
-            text = "ended with exit code \(code)"
+            text = "exited with code \(code)"
         }
     }
 }

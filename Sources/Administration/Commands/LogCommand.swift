@@ -42,7 +42,7 @@ enum LogCommand {
         }
         Console.output(pending)
         if isTable { Console.output(summary(counts)) }
-        if let refusal { throw Failure("a node would not start with this log: \(refusal)") }
+        if let refusal { throw Failure("a node would refuse to start with this log: \(refusal)") }
         return 0
     }
 
@@ -64,8 +64,8 @@ enum LogCommand {
     }
 
     private static func summary(_ counts: Counts) -> String {
-        var text = "\(counts.frames) frames with \(counts.records) records, \(counts.entries) of them entries"
-        if let first = counts.firstIndex, let last = counts.lastIndex { text += " (from index \(first), last \(last))" }
+        var text = "\(counts.frames) frames with \(counts.records) records, including \(counts.entries) log entries"
+        if let first = counts.firstIndex, let last = counts.lastIndex { text += " (index \(first) to \(last))" }
         return text + (counts.bad == 0 ? ", all checksums good\n" : ", \(Colour.red.paint("\(counts.bad) bad"))\n")
     }
 }

@@ -13,7 +13,7 @@ enum RedisCommand {
         let words = values[Tool.line]
         if let option = misplacedOption(words) {
             throw .usage(
-                "'\(option)' stands behind the command, where it is text for the server: options go before it, as in "
+                "'\(option)' comes after the command and would be sent to the server; put options first, as in "
                     + "'kvctl \(option) \(words[0]) …'")
         }
         let connection: Connection
@@ -21,7 +21,7 @@ enum RedisCommand {
             // A typing error is the nearer reason.
             let (isKnown, hint) = RedisCommand.look(up: words[0])
             if isKnown { throw error }
-            throw .usage("'\(words[0])' is no command of kvctl, and none of Redis\(hint)")
+            throw .usage("'\(words[0])' is not a kvctl or Redis command\(hint)")
         }
         // JSON has maps, and so has only this version of the protocol.
         if values[Tool.three] || values[Tool.json] {
@@ -90,7 +90,7 @@ enum RedisCommand {
             }
             if let node = try? NodeStatus(of: connection.address), let reason = node.whyCommandsWait {
                 Console.error(
-                    "waiting: \(reason). Ctrl-C ends the waiting; what was sent may be carried out all the same\n")
+                    "waiting: \(reason). Press Ctrl-C to stop waiting; the command may still be executed\n")
                 return try connection.reply()
             }
             // Commands may wait for data, for hours.
@@ -138,14 +138,16 @@ enum Servers {
         var status = NodeStatus(id: 0, client: address, peer: nil, process: nil, state: .running)
         let reply = try connection.ask(["KV.STATUS"], deadline: deadline)
         if reply.isError, let text = reply.text {
-            if text.hasPrefix("NOPERM") { throw Failure("this user may not ask whose node it is; give --server \(address)") }
+            if text.hasPrefix("NOPERM") {
+                throw Failure("this user may not run KV.STATUS to check the cluster ID; pass --server \(address)")
+            }
             if text.hasPrefix("NOAUTH") || text.hasSuffix("requires TLS") { throw Failure("\(address): \(text)") }
         }
         do throws(Failure) { try status.take(reply) } catch {
-            throw Failure("another server listens at \(address), which is no kvd; ask it with --server \(address)")
+            throw Failure("the server at \(address) is not a kvd; to use it anyway, pass --server \(address)")
         }
         guard let found = status.text("cluster-id"), found != cluster else { return }
-        throw Failure("a node of another cluster (\(found)) listens at \(address); ask it with --server \(address)")
+        throw Failure("the node at \(address) belongs to another cluster (\(found)); to use it anyway, pass --server \(address)")
     }
 
     /// The nodes of a cluster that don't answer at once.
@@ -170,6 +172,6 @@ enum Servers {
                 reasons.append("node \(node.id): \(error.message)")
             }
         }
-        throw Failure("no node of the cluster in \(path) answers\n  " + reasons.joined(separator: "\n  "))
+        throw Failure("no node of the cluster in \(path) responds\n  " + reasons.joined(separator: "\n  "))
     }
 }

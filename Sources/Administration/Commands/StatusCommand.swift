@@ -24,14 +24,14 @@ enum TransferCommand {
         guard let leader = before.leader else {
             // There may be no link with it.
             if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
-                throw Failure("node \(before.nodes[0].id) does not lead, node \(known) does: name that one with --server")
+                throw Failure("node \(before.nodes[0].id) is not the leader; point --server at node \(known)")
             }
-            throw Failure("no node says that it leads; see 'kvctl status'")
+            throw Failure("the cluster has no leader; see 'kvctl status'")
         }
         let target = values[ifGiven: Tool.to]
         if let target, !nodes.mayHave(target) { throw .usage("there is no node \(target)") }
         if target == leader.id {
-            Console.output("node \(leader.id) leads already (term \(leader.text("term") ?? "?"))\n")
+            Console.output("node \(leader.id) is already the leader (term \(leader.text("term") ?? "?"))\n")
             return 0
         }
         let deadline = monotonicNow() + .milliseconds(secondsMax * 1000)
@@ -42,15 +42,16 @@ enum TransferCommand {
         while monotonicNow() < deadline {
             if let status = try? nodes.status(timeout: .milliseconds(500)), let now = successor(of: leader, in: status) {
                 if let target, now.id != target {
-                    throw Failure("node \(now.id) leads now, not node \(target): it won another election meanwhile")
+                    throw Failure(
+                        "node \(now.id) won an election during the transfer and is now the leader instead of node \(target)")
                 }
                 let took = fixed(Double((monotonicNow() - started).rawValue) / 1e6, 0)
-                Console.output("node \(now.id) leads (term \(now.term)), seen \(took) ms after the transfer began\n")
+                Console.output("node \(now.id) is now the leader (term \(now.term)); the transfer took \(took) ms\n")
                 return 0
             }
             poll(nil, 0, 10)
         }
-        throw Failure("the transfer began, but no other leader showed within \(secondsMax) s; see 'kvctl status'")
+        throw Failure("the transfer started, but no new leader appeared within \(secondsMax) s; see 'kvctl status'")
     }
 
     /// The leader of a later term, as any of the nodes knows it.

@@ -23,7 +23,7 @@ final class LogDirectory {
         // Missing in a copy that someone made: then nobody runs on it either.
         lock = openat(directory, DirectoryReader.lockName, O_RDONLY | O_CLOEXEC)
         if lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK {
-            throw Failure("the node of '\(path)' is running and writes to its log; stop it first, or look at a copy")
+            throw Failure("the node of '\(path)' is running; stop it first, or use a copy of the directory")
         }
     }
 

@@ -46,7 +46,7 @@ package struct ClusterMember: Equatable, Sendable {
         guard let id = number("id"), let state = value("state")?.text.flatMap({ State(rawValue: $0) }),
             let peer = value("address")?.text, let leads = number("leads"), let linked = number("linked"),
             let lacks = number("lacks")
-        else { throw Failure("the server answers KV.MEMBER LIST with something else; is it a kvd of another release?") }
+        else { throw Failure("unexpected reply to KV.MEMBER LIST; the server may run another kvd version") }
         self.id = id
         self.state = state
         self.peer = peer
@@ -62,11 +62,11 @@ package struct ClusterMember: Equatable, Sendable {
 
     /// A table for people, one member a line.
     package static func table(_ members: [ClusterMember]) -> String {
-        let header = ["NODE", "STATE", "NODES REACH IT AT", "CLIENTS AT", "RELEASE", "LINK", "LACKS"]
+        let header = ["NODE", "STATE", "PEER ADDRESS", "CLIENT ADDRESS", "RELEASE", "CONNECTED", "LAG"]
         let rows: [[String]] = members.map { member in
-            let release = member.release.map { "\($0), knows version \(member.knows ?? 1)" }
+            let release = member.release.map { "\($0), cluster version up to \(member.knows ?? 1)" }
             return [
-                "\(member.id)", member.state.rawValue + (member.leads ? ", leads" : ""), member.peer.isEmpty ? "-" : member.peer,
+                "\(member.id)", member.state.rawValue + (member.leads ? ", leader" : ""), member.peer.isEmpty ? "-" : member.peer,
                 member.client.map { "\($0)" } ?? "-", release ?? "-", member.isLinked ? "yes" : "no",
                 member.lacks.map { "\($0)" } ?? "-",
             ]

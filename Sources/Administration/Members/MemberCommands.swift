@@ -34,7 +34,7 @@ enum MemberCommands {
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)")]) + "\n")
         } else {
-            Console.output("node \(id) is no member any more. If it runs, it ends by itself; its data directory is not needed\n")
+            Console.output("node \(id) was removed. If it is running, it will exit. You can delete its data directory\n")
         }
         return 0
     }
@@ -44,20 +44,20 @@ enum MemberCommands {
         var service = try MemberService(values)
         let (old, address) = (values[Tool.node], "\(values[Tool.memberAddress])")
         guard try service.members().contains(where: { $0.id == old }) else {
-            throw .usage("node \(old) is no member; see 'kvctl member list'")
+            throw .usage("node \(old) is not a member; see 'kvctl member list'")
         }
         let id = try service.add(address)
         let start = try startLine(id, address, &service)
         guard try wait(for: id, start, values, &service, usually: 600) else {
             throw Failure(
-                "node \(id) has no vote yet, and node \(old) stays. When 'kvctl member list' says that node \(id) is voting, 'kvctl member remove \(old)' does the rest"
+                "node \(id) is not a voter yet, so node \(old) was not removed. When 'kvctl member list' shows node \(id) as voting, run 'kvctl member remove \(old)'"
             )
         }
         try remove(old, values, &service)
         if values[Tool.json] {
             Console.output(JSON.object([("id", "\(id)"), ("replaced", "\(old)"), ("start", JSON.string(start))]) + "\n")
         } else {
-            Console.output("node \(id) has taken the place of node \(old)\n")
+            Console.output("node \(id) has replaced node \(old)\n")
         }
         return 0
     }
@@ -81,14 +81,14 @@ enum MemberCommands {
         let isShown = !values[Tool.json]
         if isShown {
             Console.output(
-                "node \(id) is a member, and learns as soon as it runs. Start it on its machine, with a directory and addresses of its own, and the options for TLS or a secret that the others have:\n\n    \(start)\n\n"
+                "node \(id) was added as a learner. Start it on its machine with its own data directory and addresses, and with the same TLS or secret options as the other nodes:\n\n    \(start)\n\n"
             )
         }
         let seconds = values[ifGiven: Tool.memberWait] ?? usually
         if seconds == 0 { return false }
         if !isShown { Console.error("waiting for node \(id); start it with: \(start)\n") }
         let votes = try service.waitForVote(of: id, seconds: seconds, isShown: isShown)
-        if isShown { Console.output(votes ? "node \(id) votes\n" : "node \(id) has no vote yet\n") }
+        if isShown { Console.output(votes ? "node \(id) is now a voter\n" : "node \(id) is not a voter yet\n") }
         return votes
     }
 

@@ -40,7 +40,7 @@ struct MemberService {
         let connection = try withLeader(orAnybody: true) { $0.connection }
         var status = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
         try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(5000)))
-        guard let id = status.text("cluster-id") else { throw Failure("\(connection.address) does not name its cluster") }
+        guard let id = status.text("cluster-id") else { throw Failure("\(connection.address) did not report its cluster ID") }
         return id
     }
 
@@ -57,7 +57,7 @@ struct MemberService {
             if monotonicNow() >= deadline {
                 if orAnybody, let other { return body(other) }
                 throw reason
-                    ?? Failure("no node leads: a majority of the members must run and reach each other; see 'kvctl status'")
+                    ?? Failure("the cluster has no leader: a quorum of members must be running and connected; see 'kvctl status'")
             }
             poll(nil, 0, 50)
         }
@@ -107,7 +107,7 @@ struct MemberService {
                 if member.state != .joining && hasAsked || member.state == .learning && !member.isLinked { return member.id }
                 if member.state != .joining {
                     throw Failure(
-                        "node \(member.id) is reached at \(address) already; if it lost its disk, start it with an empty directory"
+                        "node \(member.id) already has the peer address \(address); if it lost its disk, restart it with an empty data directory"
                     )
                 }
             } else {
@@ -128,9 +128,11 @@ struct MemberService {
         for member in try members() where member.peer != "\(wanted)" {
             if isWanted(member.client) {
                 throw Failure(
-                    "node \(member.id) takes clients at \(wanted); give the new node's peer address (its --peer-listen)")
+                    "\(wanted) is the client address of node \(member.id); pass the new node's peer address (its --peer-listen)")
             }
-            if isWanted(Address(argument: member.peer)) { throw Failure("node \(member.id) is reached at \(wanted) already") }
+            if isWanted(Address(argument: member.peer)) {
+                throw Failure("node \(member.id) already has the peer address \(wanted)")
+            }
         }
     }
 
@@ -138,7 +140,7 @@ struct MemberService {
     mutating func remove(_ id: Int) throws(Failure) {
         let deadline = monotonicNow() + MemberService.patience
         guard try members().contains(where: { $0.id == id }) else {
-            throw .usage("node \(id) is no member; see 'kvctl member list'")
+            throw .usage("node \(id) is not a member; see 'kvctl member list'")
         }
         while let member = try members().first(where: { $0.id == id }) {
             if member.state != .leaving { _ = try change(["REMOVE", "\(id)"], until: deadline) }
@@ -148,7 +150,7 @@ struct MemberService {
     }
 
     private static let late = Failure(
-        "the change was begun and is not certain yet; 'kvctl member list' shows what becomes of it, and the same command goes on with it"
+        "the membership change was proposed but is not committed yet; check 'kvctl member list', or run the same command again to resume"
     )
 
     /// Asks the leader for a change. Nil when it can't be known whether it has begun.
@@ -179,11 +181,12 @@ struct MemberService {
         defer { bar.clear() }
         while true {
             guard let member = try members().first(where: { $0.id == id }) else {
-                throw Failure("node \(id) is no member any more: somebody removed it")
+                throw Failure("node \(id) was removed from the cluster while catching up")
             }
             if member.state == .voting { return true }
             bar.show(
-                words: member.isLinked ? "learns, \(counted(member.lacks ?? 0, "entry", "entries")) to go" : "is not started yet")
+                words: member.isLinked
+                    ? "is catching up, \(counted(member.lacks ?? 0, "entry", "entries")) to go" : "has not connected yet")
             if monotonicNow() >= deadline { return false }
             poll(nil, 0, 50)
         }

@@ -14,7 +14,7 @@ enum RecoverCommand {
     private static let toTime: Option<Timestamp> = Option(
         "to-time", placeholder: "time", help: "Apply no entry later than this time, in UTC: 2026-11-21T15:04:05.678Z.")
     private static let allowMinority: Flag = Flag(
-        "allow-minority", help: "Recover although the directories are no quorum; acknowledged writes may be missing.")
+        "allow-minority", help: "Recover even if the directories don't form a quorum; acknowledged writes may be missing.")
     private static let directories: RestOfLine = RestOfLine(
         "directory", isRequired: true, help: "The data directories of the stopped nodes, or the directory of a local cluster.")
 
@@ -23,7 +23,7 @@ enum RecoverCommand {
         abstract: "Builds a new cluster from the data directories of stopped nodes, up to a log index or a time.",
         discussion: """
             Use it when a log entry crashes every node, or to undo a recent command. The old directories are only read. The new cluster has \
-            a new cluster id and is written to --data, which must be empty or missing. Without --to-index and --to-time the whole log is \
+            a new cluster ID and is written to --data, which must be empty or missing. Without --to-index and --to-time the whole log is \
             applied. 'kvctl log inspect --commands' shows indexes and times.
 
                 kvctl --data ./new recover --to-index 4710 node-1 node-2 node-3
@@ -85,7 +85,7 @@ enum RecoverCommand {
         for path in paths {
             if path.hasPrefix("-") { throw .usage("options go before the directories: '\(path)'") }
             if place.hasPrefix(resolved(path)) {
-                throw .usage("'\(path)' must stay unchanged: give a new directory outside of it with --data")
+                throw .usage("'\(path)' must not be modified; pass a --data directory outside it")
             }
             let directory = ClusterDirectory(path)
             for path in try directory.fileIfPresent()?.nodes.map({ directory.directory(of: $0) }) ?? [path] {
@@ -115,7 +115,7 @@ enum RecoverCommand {
         case .differentClusters(let one, let other): return "the directories belong to different clusters, \(one) and \(other)"
         case .duplicateNode(let node): return "two of the directories belong to node \(node); name each node once"
         case .noQuorum(let counted, let voters, let committed):
-            return "the given nodes with complete data (\(list(counted))) are no quorum of the voters (\(list(voters))), so "
+            return "the given nodes with complete data (\(list(counted))) are not a quorum of the voters (\(list(voters))), so "
                 + "acknowledged writes after entry \(committed) may be missing. Add more directories, choose --to-index \(committed) "
                 + "or lower, or accept the loss with --allow-minority"
         case .beyondLog(let index, let last): return "there is no entry \(index); the log ends with entry \(last)"
@@ -128,7 +128,7 @@ enum RecoverCommand {
             return "entry \(index) can't be decoded. Use the kvctl of the nodes' release, or --to-index \(index.previous)"
         case .newerVersion(let version):
             return
-                "the cluster has version \(version), and this kvctl knows versions up to \(ClusterVersion.newest); use a newer one"
+                "the cluster has version \(version), and this kvctl supports versions up to \(ClusterVersion.newest); use a newer kvctl"
         }
     }
 }

@@ -22,7 +22,7 @@ struct RecoveryReportText {
         var text = "recovered cluster \(oldCluster) through entry \(index) (\(CommandText.text(recovery.machine.time))) "
         text += "from the files of node \(recovery.source): \(counted(keys, "key"))\n" + leftOutText
         if !recovery.hasQuorum {
-            text += "The directories are no quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
+            text += "The directories are not a quorum: the other nodes may have acknowledged more writes, which are lost too.\n"
         }
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"

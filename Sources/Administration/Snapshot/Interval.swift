@@ -27,7 +27,7 @@ package struct Interval: Equatable, Sendable, ArgumentValue {
         self.seconds = seconds
     }
 
-    package static var expectation: String { "a number with s, m, h or d behind it, from 1s to 366d" }
+    package static var expectation: String { "a number followed by s, m, h or d, from 1s to 366d" }
 
     package var argumentText: String {
         for (unit, factor) in [("d", UInt64(86_400)), ("h", 3600), ("m", 60)] where seconds % factor == 0 {

@@ -41,7 +41,7 @@ final class RestoreTarget {
         guard let first = try directoryEntries(path).first else { return }
         throw Failure(
             first.hasPrefix("node-")
-                ? "'\(path)' holds '\(first)' and no cluster.json: a restoration was interrupted there; remove it and restore again"
+                ? "'\(path)' contains '\(first)' but no cluster.json, so an earlier restore was interrupted; remove the directory and restore again"
                 : "'\(path)' is not empty ('\(first)'); restore into a new directory: --data DIR")
     }
 
@@ -82,7 +82,7 @@ final class RestoreTarget {
     private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int
     {
         let place = ClusterDirectory(path).directory(of: node)
-        if mkdir(place, 0o755) != 0 { throw .system("can't make the directory '\(place)'") }
+        if mkdir(place, 0o755) != 0 { throw .system("can't create the directory '\(place)'") }
         directories.append(place)
         identities.append((node, contents.identity))
         guard let name = contents.stateFile else { return 0 }
@@ -91,16 +91,16 @@ final class RestoreTarget {
         var contents = contents
         while true {
             let actions = contents.next()
-            if actions.isEmpty { throw Failure("the state of node \(node.id) ends too early") }
+            if actions.isEmpty { throw Failure("the state file for node \(node.id) is incomplete") }
             for action in actions {
                 switch action {
                 case .extend(_, let offset, let block):
-                    check(offset == file.bytesWritten, "a state file is written from front to back")
+                    check(offset == file.bytesWritten, "a state file is written sequentially")
                     try file.write(block.buffer.view)
                 case .publish:
                     try file.finish()
                     return file.bytesWritten
-                case .create, .write, .rename, .remove, .read, .discard: unreachable("a state file is extended and published")
+                case .create, .write, .rename, .remove, .read, .discard: check(false, "a state file is extended and published")
                 }
             }
             progress(file.bytesWritten)

@@ -28,7 +28,7 @@ struct SnapshotCollector {
     ///   - stop: ends it when a signal comes.
     init(_ cluster: ClusterFile, _ id: SnapshotID, isQuiet: Bool, stop: StopSignals? = nil) throws(Failure) {
         self.stop = stop
-        guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no cluster id") }
+        guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
         self.cluster = cluster
         self.clusterID = clusterID
         self.id = id
@@ -51,12 +51,12 @@ struct SnapshotCollector {
                 collected.parts.append((node, try fetchPart(of: node, to: target, before, total)))
             } catch {
                 if error == .stopped { throw error }
-                let reason = "the part of node \(node) can't be had: \(error.message)"
+                let reason = "can't fetch the part of node \(node): \(error.message)"
                 if !allowsAbsent { throw Failure(reason) }
                 collected.absent.append(.init(node: node, reason: error.message))
             }
         }
-        if collected.parts.isEmpty { throw Failure("no part of snapshot \(id) can be had") }
+        if collected.parts.isEmpty { throw Failure("no part of snapshot \(id) could be fetched") }
         let file = try target.file("manifest")
         try file.write(content.view)
         try file.finish()
@@ -90,9 +90,9 @@ struct SnapshotCollector {
     private mutating func fetchPart(
         of node: Int, to target: SnapshotTarget, _ before: Int, _ total: Int
     ) throws(Failure) -> Int {
-        guard var server = servers[node] else { throw Failure("it is not a node of this cluster") }
+        guard var server = servers[node] else { throw Failure("the node is not in this cluster") }
         guard let facts = try server.status(id), facts.partBytes > 0 else {
-            throw Failure("the node has it no longer; it keeps the parts of its last 8 snapshots while it has the disk space")
+            throw Failure("the node no longer has it; nodes keep their last 8 snapshots while disk space allows")
         }
         let file = try target.file("node-\(node).part")
         var reader = StateFileReader(
@@ -106,7 +106,7 @@ struct SnapshotCollector {
                 do throws(StorageError) {
                     while let item = try reader.next() {
                         if case .header(let header) = item, header.snapshot != id.rawValue {
-                            throw .wrongIdentity(file: reader.file, reason: "it is of snapshot \(header.snapshot)")
+                            throw .wrongIdentity(file: reader.file, reason: "it belongs to snapshot \(header.snapshot)")
                         }
                     }
                 } catch { throw Failure("\(error)") }
@@ -144,15 +144,15 @@ struct SnapshotCollector {
                 continue
             }
             guard let facts = status else {
-                reasons.append("node \(node): does not know it")
+                reasons.append("node \(node): snapshot not found")
                 continue
             }
             isKnown = true
             do throws(Failure) {
-                if facts.state == "open" { throw Failure("it is not over yet") }
-                if facts.state == "aborted" { throw Failure("it was aborted") }
+                if facts.state == "open" { throw Failure("the snapshot is still in progress") }
+                if facts.state == "aborted" { throw Failure("the snapshot was aborted") }
                 if facts.manifestBytes == 0 {
-                    throw Failure("has \(facts.part == "stored" ? "only its own part" : "nothing of it")")
+                    throw Failure("has \(facts.part == "stored" ? "only its own part" : "none of its files")")
                 }
                 let content = ByteBuffer(capacity: facts.manifestBytes)
                 try server.fetch(id, "MANIFEST") { content.append($0) }
@@ -160,7 +160,7 @@ struct SnapshotCollector {
                 let manifest = try SnapshotDirectory.manifest(
                     in: content.view, file: "the manifest of node \(node)", clusterID: clusterID
                 ).manifest
-                guard manifest.id == id else { throw Failure("its manifest is of snapshot \(manifest.id)") }
+                guard manifest.id == id else { throw Failure("its manifest belongs to snapshot \(manifest.id)") }
                 return (content, manifest)
             } catch {
                 if error == .stopped { throw error }
@@ -168,10 +168,10 @@ struct SnapshotCollector {
             }
         }
         let list = reasons.map { "\n  \($0)" }.joined()
-        if isKnown { throw Failure("no node has the manifest of snapshot \(id), which node \(initiator) began" + list) }
-        if silent == order.count { throw Failure("no node of the cluster answers" + list) }
+        if isKnown { throw Failure("no node has the manifest of snapshot \(id), which node \(initiator) started" + list) }
+        if silent == order.count { throw Failure("no node of the cluster responds" + list) }
         throw Failure(
-            "no node\(silent > 0 ? " that answers" : "") knows snapshot \(id); 'kvctl snapshot list' shows those that there are"
+            "no \(silent > 0 ? "reachable " : "")node has snapshot \(id); see 'kvctl snapshot list'"
                 + list)
     }
 }

@@ -9,7 +9,7 @@ enum SnapshotDiagram {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let output = values[ifGiven: Tool.picture]
         if let output, !values[Tool.replace], fileExists(output) {
-            throw Failure("'\(output)' is there already; --replace overwrites it")
+            throw Failure("'\(output)' already exists; --replace overwrites it")
         }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
         let svg = picture(of: snapshot).svg
@@ -20,7 +20,7 @@ enum SnapshotDiagram {
         let file = try NewFile(output, replaces: values[Tool.replace])
         try file.write(Array(svg.utf8))
         try file.finish()
-        Console.output("snapshot \(snapshot.manifest.id) is drawn in \(output)\n")
+        Console.output("wrote the diagram of snapshot \(snapshot.manifest.id) to \(output)\n")
         return 0
     }
 
@@ -34,13 +34,15 @@ enum SnapshotDiagram {
         for missing in manifest.missing {
             nodes.append(SpaceTime.Node(id: Int(missing.node.rawValue), note: "missing", recordedAt: nil))
         }
-        for node in snapshot.absent { nodes.append(SpaceTime.Node(id: Int(node.rawValue), note: "not there", recordedAt: nil)) }
+        for node in snapshot.absent {
+            nodes.append(SpaceTime.Node(id: Int(node.rawValue), note: "part not found", recordedAt: nil))
+        }
         nodes.sort { $0.id < $1.id }
         let day = UTC.text(milliseconds: Int64(clamping: manifest.id.milliseconds))
         return SpaceTime(
             title: "Snapshot \(manifest.id)",
-            subtitle: "begun by node \(manifest.initiator), \(day) UTC, \(manifest.outcome), "
-                + (manifest.isStrict ? "a point in real time" : "not a point in real time"),
+            subtitle: "started by node \(manifest.initiator), \(day) UTC, \(manifest.outcome), "
+                + (manifest.isStrict ? "strict (point in time)" : "causal (not a point in time)"),
             nodes: nodes, markers: snapshot.parts.flatMap(markers), flights: snapshot.parts.flatMap(flights),
             notes: notes(snapshot))
     }
@@ -62,9 +64,9 @@ enum SnapshotDiagram {
     private static func absence(_ end: ChannelEnd) -> String? {
         switch end {
         case .marker, .opening: nil
-        case .restarted: "the sender's run was over"
-        case .timeLimit: "none within the time limit"
-        case .unknown: "the sender no longer knew"
+        case .restarted: "the sender restarted"
+        case .timeLimit: "timed out"
+        case .unknown: "the sender no longer knew the snapshot"
         }
     }
 
@@ -83,8 +85,8 @@ enum SnapshotDiagram {
         notes += snapshot.absent.map { "The part of node \($0) is not in the directory." }
         for channel in snapshot.manifest.channels {
             let name = "Channel \(channel.from.node) → \(channel.to)"
-            if let lost = channel.lost, lost > 0 { notes.append("\(name): \(lost) frames were lost with a link.") }
-            if !channel.isExact { notes.append("\(name) is not exact: what was in flight is not all known.") }
+            if let lost = channel.lost, lost > 0 { notes.append("\(name): \(lost) frames were lost when a link closed.") }
+            if !channel.isExact { notes.append("\(name) is not exact: some in-flight frames are unknown.") }
         }
         return notes
     }

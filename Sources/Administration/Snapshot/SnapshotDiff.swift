@@ -22,7 +22,7 @@ enum SnapshotDiff {
     private static func side(
         _ snapshot: SnapshotDirectory
     ) throws(Failure) -> (side: SnapshotDifference.Side, machine: StateMachine) {
-        guard let advanced = snapshot.mostAdvanced else { throw Failure("'\(snapshot.path)' has no part") }
+        guard let advanced = snapshot.mostAdvanced else { throw Failure("'\(snapshot.path)' contains no snapshot parts") }
         let manifest = snapshot.manifest
         // Before the restoration, which carries on with one of the databases.
         var side = SnapshotDifference.Side(

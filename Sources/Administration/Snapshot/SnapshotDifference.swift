@@ -54,27 +54,27 @@ package struct SnapshotDifference: Sendable {
         var text = ""
         for side in [before, after] {
             text += "\(side.path): snapshot \(side.id), \(UTC.text(milliseconds: side.milliseconds)) UTC, \(side.outcome)"
-            text += side.isStrict ? ", a point in real time\n" : ", not a point in real time\n"
+            text += side.isStrict ? ", strict (point in time)\n" : ", causal (not a point in time)\n"
         }
         if isSameCluster {
             let seconds = Double(after.milliseconds - before.milliseconds) / 1000
             text += "the same cluster, \(fixed(abs(seconds), 3)) s \(seconds < 0 ? "earlier" : "later")\n"
         } else {
             text +=
-                "different clusters: \(before.cluster) and \(after.cluster); figures of their logs say nothing of each other\n"
+                "different clusters: \(before.cluster) and \(after.cluster); their terms and log indexes are not comparable\n"
         }
         text += table
         text +=
             "data, as restored: entry \(before.index) of node \(before.source) -> entry \(after.index) of node \(after.source)\n"
         for side in [before, after] {
             guard let problem = side.problem else { continue }
-            text += "  \(side.path) can't be restored (\(problem)); what node \(side.source) has applied is compared\n"
+            text += "  \(side.path) can't be restored (\(problem)); comparing the applied state of node \(side.source) instead\n"
         }
         return text + data.text(comparesVersions: isSameCluster)
     }
 
     private var table: String {
-        let header = ["NODE", "RUN", "ROLE", "TERM", "COMMIT", "APPLIED", "KEYS", "DIGEST"]
+        let header = ["NODE", "INCARNATION", "ROLE", "TERM", "COMMIT", "APPLIED", "KEYS", "DIGEST"]
         return TextTable(header, Set(before.nodes.map(\.node) + after.nodes.map(\.node)).sorted().map(row)).text
     }
 

@@ -31,8 +31,8 @@ struct SnapshotDirectory {
         guard names.contains("manifest") else {
             throw Failure(
                 names.contains { $0.hasSuffix(".part") || $0.hasSuffix(".tmp") }
-                    ? "'\(path)' holds no whole snapshot: there is no manifest, which comes last; the files were left by a 'take' or 'fetch' that was ended"
-                    : "'\(path)' holds no snapshot: there is no manifest")
+                    ? "'\(path)' is an incomplete snapshot: it has no manifest, because a 'take' or 'fetch' was interrupted"
+                    : "'\(path)' is not a snapshot: it has no manifest")
         }
         let file = try MappedFile("\(path)/manifest")
         (manifest, clusterID) = try withExtendedLifetime(file) { () throws(Failure) in
@@ -58,10 +58,11 @@ struct SnapshotDirectory {
                 continue
             }
             guard part.part.id == manifest.id else {
-                throw Failure("'\(file.path)' is of snapshot \(part.part.id), the manifest beside it of snapshot \(manifest.id)")
+                throw Failure(
+                    "'\(file.path)' belongs to snapshot \(part.part.id), but the manifest belongs to snapshot \(manifest.id)")
             }
             guard name == "node-\(part.part.run.node).part" else {
-                throw Failure("'\(file.path)' is the part of node \(part.part.run.node), which its name does not say")
+                throw Failure("'\(file.path)' is the part of node \(part.part.run.node), which does not match its file name")
             }
             parts.append(part)
         }

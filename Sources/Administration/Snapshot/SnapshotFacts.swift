@@ -66,6 +66,7 @@ package struct SnapshotFacts: Equatable, Sendable {
     /// Who is missing and why, in one line; of a partial snapshot that lacks nobody a channel is not exact.
     package static func text(_ missing: [Missing]) -> String {
         missing.isEmpty
-            ? "nothing; a channel is not exact" : missing.map { "node \($0.node): \($0.reason)" }.joined(separator: "; ")
+            ? "no parts, but some in-flight frames are unknown"
+            : missing.map { "node \($0.node): \($0.reason)" }.joined(separator: "; ")
     }
 }

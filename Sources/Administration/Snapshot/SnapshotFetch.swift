@@ -21,11 +21,11 @@ enum SnapshotFetch {
 enum SnapshotText {
     static func text(_ collected: SnapshotCollector.Collected, _ path: String) -> String {
         let manifest = collected.manifest
-        let strict = manifest.isStrict ? ", a point in real time" : ", consistent, not a point in real time"
+        let strict = manifest.isStrict ? ", strict (point in time)" : ", causal (consistent, but not a point in time)"
         var text = "snapshot \(manifest.id) is \(manifest.outcome)\(strict): \(counted(collected.parts.count, "part")), "
         text += "\(collected.bytes) bytes in \(path)\n"
         if manifest.outcome != .complete { text += "missing: \(missing(manifest))\n" }
-        if !collected.absent.isEmpty { text += "not to be had any more: \(SnapshotFacts.text(collected.absent))\n" }
+        if !collected.absent.isEmpty { text += "no longer available: \(SnapshotFacts.text(collected.absent))\n" }
         return text
     }
 

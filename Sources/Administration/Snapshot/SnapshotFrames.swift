@@ -29,17 +29,17 @@ enum SnapshotFrames {
         }
         return switch message.body {
         case .append(let append): append.entries.isEmpty ? "append without entries" : "append"
-        case .appendResponse: "append answered"
+        case .appendResponse: "append response"
         case .heartbeat: "heartbeat"
-        case .heartbeatResponse: "heartbeat answered"
+        case .heartbeatResponse: "heartbeat response"
         case .voteRequest: "vote request"
         case .preVoteRequest: "pre-vote request"
         case .voteResponse, .preVoteResponse: "vote"
         case .readIndexRequest: "read index request"
         case .readIndexResponse: "read index"
         case .timeoutNow: "campaign now"
-        case .installStateFile, .installStateFileResponse: "state file notice"
-        case .standing, .readmission: "standing"
+        case .installStateFile, .installStateFileResponse: "state file transfer"
+        case .standing, .readmission: "resync status"
         }
     }
 
@@ -74,14 +74,14 @@ enum SnapshotFrames {
         case .append(let append):
             let range =
                 append.entries.isEmpty
-                ? "no entries behind \(append.previousIndex)"
+                ? "no entries after \(append.previousIndex)"
                 : "entries \(append.previousIndex.next) to \(append.entries[append.entries.count - 1].index)"
             return "append \(range), committed \(append.commitIndex)"
         case .appendResponse(let response):
             switch response.outcome {
             case .accepted(let index): return "append accepted through \(index)"
             case .rejected(let previous, let hint, let term):
-                return "append behind \(previous) rejected, may agree at \(hint) in term \(term)"
+                return "append after \(previous) rejected, may agree at \(hint) in term \(term)"
             }
         case .heartbeat(let heartbeat): return "heartbeat, committed \(heartbeat.commitIndex), read round \(heartbeat.readRound)"
         case .heartbeatResponse(let round): return "heartbeat answered, read round \(round)"
@@ -91,11 +91,11 @@ enum SnapshotFrames {
         case .readIndexRequest(let id): return "request \(id) for a read index"
         case .readIndexResponse(let id, let index, _): return "read index \(index) for request \(id)"
         case .timeoutNow: return "campaign now"
-        case .installStateFile(let index, _): return "a state file through \(index) is to be had"
+        case .installStateFile(let index, _): return "a state file through \(index) is available"
         case .installStateFileResponse(let index, let succeeded):
             return "state file through \(index) \(succeeded ? "installed" : "not installed")"
-        case .standing(let isReturning): return isReturning ? "came back with less than it had" : "has its state back"
-        case .readmission(let index): return "taken back at entry \(index)"
+        case .standing(let isReturning): return isReturning ? "lost data and is resyncing" : "has its state back"
+        case .readmission(let index): return "readmitted at entry \(index)"
         }
     }
 }

@@ -22,7 +22,7 @@ enum SnapshotRemove {
         }
         for member in answering.flatMap({ ClusterMember.known(to: $0) }) ?? []
         where !cluster.nodes.contains(where: { $0.id == member.id }) {
-            failures.append(.init(node: member.id, reason: "it is not reached"))
+            failures.append(.init(node: member.id, reason: "it is unreachable"))
         }
         if removed.isEmpty && failures.isEmpty { throw Failure("no node has snapshot \(id); see 'kvctl snapshot list'") }
         if values[Tool.json] {
@@ -32,7 +32,7 @@ enum SnapshotRemove {
             ]
             Console.output(JSON.object(fields) + "\n")
         } else {
-            for node in removed { Console.output("node \(node): snapshot \(id) is removed\n") }
+            for node in removed { Console.output("node \(node): removed snapshot \(id)\n") }
             for failure in failures { Console.error("node \(failure.node) may still have it: \(printable(failure.reason))\n") }
         }
         return failures.isEmpty ? 0 : 1

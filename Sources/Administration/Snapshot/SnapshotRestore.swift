@@ -34,11 +34,13 @@ enum SnapshotRestore {
             if restoration.machine.clusterVersion <= .newest { return restoration }
             throw .notApplicable(
                 restoration.source,
-                "it is of a cluster of version \(restoration.machine.clusterVersion), and this release knows versions up to "
+                "it has cluster version \(restoration.machine.clusterVersion), and this release supports versions up to "
                     + "\(ClusterVersion.newest)")
         } catch {
             var hint = ""
-            if case .partsMissing = error { hint = "; --allow-partial restores what there is, and says what may be missing" }
+            if case .partsMissing = error {
+                hint = "; --allow-partial restores from the available parts and reports what may be lost"
+            }
             for reason in snapshot.damaged { hint += "\n  \(reason)" }
             throw Failure("can't restore '\(snapshot.path)': \(error)\(hint)")
         }
@@ -73,11 +75,11 @@ enum SnapshotRestore {
 
         private var reach: String {
             switch restoration.reach {
-            case .everything: "All that was acknowledged before the cut is in it."
+            case .everything: "It contains every write acknowledged before the snapshot's cut."
             case .majority:
-                "All that was acknowledged before the snapshot began is in it. What the missing nodes acknowledged while it was taken may be missing."
+                "It contains every write acknowledged before the snapshot started. Writes that the missing nodes acknowledged during the snapshot may be lost."
             case .minority:
-                "There are parts of fewer than half of the nodes: anything that the others acknowledged may be missing, however old."
+                "Fewer than half of the nodes have a part in the snapshot: any write that the other nodes acknowledged may be lost, however old."
             }
         }
 

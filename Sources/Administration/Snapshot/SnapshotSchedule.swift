@@ -26,7 +26,7 @@ struct SnapshotSchedule {
     private init(_ values: Values) throws(Failure) {
         cluster = try ClusterFile.chosen(values)
         place = ClusterFile.place(values)
-        guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no cluster id") }
+        guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
         shelf = try SnapshotShelf(values[Tool.shelf], clusterID: clusterID)
         keep = values[Tool.keep]
         request = SnapshotTake.Request(strict: !values[Tool.causal], milliseconds: values[ifGiven: Tool.snapshotTimeout])
@@ -37,7 +37,9 @@ struct SnapshotSchedule {
     private mutating func run(every interval: Interval) throws(Failure) -> Int32 {
         for line in try shelf.cleanUp() { say(line) }
         if !isJSON {
-            say("a snapshot every \(interval.argumentText) into '\(shelf.path)', the last \(keep) are kept; Ctrl-C ends it")
+            say(
+                "taking a snapshot every \(interval.argumentText) into '\(shelf.path)' and keeping the last \(keep); press Ctrl-C to stop"
+            )
         }
         var next = monotonicNow()
         while true {
@@ -79,7 +81,7 @@ struct SnapshotSchedule {
             if isJSON {
                 Console.output(JSON.object([("time", "\(moment)"), ("error", JSON.string(error.message))]) + "\n")
             } else {
-                Console.error("\(UTC.text(milliseconds: moment)) no snapshot, older ones stay: \(error.message)\n")
+                Console.error("\(UTC.text(milliseconds: moment)) snapshot failed, older snapshots are kept: \(error.message)\n")
             }
         }
     }
@@ -91,14 +93,14 @@ struct SnapshotSchedule {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
         let node = try Servers.firstAnswering(cluster, place).node
-        say("no node leads: node \(node.id) begins the snapshot")
+        say("the cluster has no leader; node \(node.id) starts the snapshot")
         return SnapshotServer(node, of: cluster, stop: stop)
     }
 
     private func verify(_ path: String) throws(Failure) {
         let snapshot = try SnapshotDirectory(path, isQuiet: true)
         let problems = CutVerification(snapshot.manifest, snapshot.parts).checks.flatMap(\.problems)
-        if let problem = problems.first { throw Failure("the snapshot does not verify: \(problem)") }
+        if let problem = problems.first { throw Failure("the snapshot failed verification: \(problem)") }
     }
 
     // MARK: words

@@ -64,7 +64,7 @@ struct SnapshotServer {
         let reply = try reply(to: words, within: SnapshotServer.patience)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         guard let id = reply.text.flatMap({ UInt64($0) }), id > 0 else {
-            throw Failure("\(node.client) answers KV.SNAPSHOT TAKE with something else; is it a kvd?")
+            throw Failure("unexpected reply to KV.SNAPSHOT TAKE from \(node.client); is it a kvd?")
         }
         return SnapshotID(id)
     }
@@ -72,7 +72,7 @@ struct SnapshotServer {
     /// The snapshots that it knows, oldest first.
     mutating func list() throws(Failure) -> [SnapshotFacts] {
         guard let items = try ask("LIST").elements else {
-            throw Failure("\(node.client) answers KV.SNAPSHOT LIST with something else; is it a kvd?")
+            throw Failure("unexpected reply to KV.SNAPSHOT LIST from \(node.client); is it a kvd?")
         }
         return items.compactMap { SnapshotFacts($0) }
     }
@@ -87,7 +87,7 @@ struct SnapshotServer {
             throw Failure("\(node.client): \(text)")
         }
         guard let facts = SnapshotFacts(reply) else {
-            throw Failure("\(node.client) answers KV.SNAPSHOT STATUS with something else; is it a kvd?")
+            throw Failure("unexpected reply to KV.SNAPSHOT STATUS from \(node.client); is it a kvd?")
         }
         return facts
     }
@@ -118,7 +118,7 @@ struct SnapshotServer {
             if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
             guard let parts = reply.elements, parts.count == 2, case .integer(let total) = parts[0],
                 case .bulk(let piece) = parts[1], !piece.isEmpty, done == 0 || size == Int(total)
-            else { throw Failure("\(node.client) answers KV.SNAPSHOT FETCH with something else") }
+            else { throw Failure("unexpected reply to KV.SNAPSHOT FETCH from \(node.client)") }
             size = Int(total)
             failures = 0
             var problem: Failure?

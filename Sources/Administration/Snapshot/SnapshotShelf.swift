@@ -17,7 +17,9 @@ final class SnapshotShelf {
         try makeDirectory(path)
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw .system("can't open the directory '\(path)'") }
-        if flock(descriptor, LOCK_EX | LOCK_NB) != 0 { throw Failure("another 'kvctl snapshot schedule' works in '\(path)'") }
+        if flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
+            throw Failure("another 'kvctl snapshot schedule' is already using '\(path)'")
+        }
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
@@ -31,7 +33,7 @@ final class SnapshotShelf {
             do throws(Failure) {
                 try removeFiles(of: name)
                 lines.append("removed '\(path(of: name))', which an earlier run left unfinished")
-            } catch { lines.append("'\(path(of: name))' is left as it is: \(error.message)") }
+            } catch { lines.append("can't clean up '\(path(of: name))': \(error.message)") }
         }
         return lines
     }
@@ -55,7 +57,7 @@ final class SnapshotShelf {
                 if rename(path(of: name), path(of: going)) != 0 { throw .system("can't rename it") }
                 try removeFiles(of: going)
                 lines.append("removed '\(path(of: name))'")
-            } catch { lines.append("'\(path(of: name))' stays: \(error.message)") }
+            } catch { lines.append("did not remove '\(path(of: name))': \(error.message)") }
         }
         return lines
     }
@@ -77,21 +79,21 @@ final class SnapshotShelf {
     private func requireOwn(_ name: ShelfName) throws(Failure) {
         let place = path(of: name)
         let strangers = try directoryEntries(place).filter { !SnapshotShelf.isOwn($0, evenHalf: false) }
-        if let stranger = strangers.first { throw Failure("'\(stranger)' in it is not of a snapshot") }
+        if let stranger = strangers.first { throw Failure("it contains '\(stranger)', which is not a snapshot file") }
         let file = try MappedFile("\(place)/manifest")
         let manifest = try withExtendedLifetime(file) { () throws(Failure) in
             try SnapshotDirectory.manifest(in: file.view, file: file.path, clusterID: clusterID).manifest
         }
-        if manifest.id != name.id { throw Failure("the snapshot in it is \(manifest.id)") }
+        if manifest.id != name.id { throw Failure("it contains a different snapshot, \(manifest.id)") }
     }
 
     /// Removes the files of a snapshot, the manifest first so that the rest is not taken for one, and the directory.
     private func removeFiles(of name: ShelfName) throws(Failure) {
-        check(!name.isWhole, "only what is half made or half removed is removed")
+        check(!name.isWhole, "only an unfinished or partly removed snapshot is deleted")
         let place = path(of: name)
         let entries = try directoryEntries(place)
         if let stranger = entries.first(where: { !SnapshotShelf.isOwn($0, evenHalf: true) }) {
-            throw Failure("'\(stranger)' in it is not of a snapshot")
+            throw Failure("it contains '\(stranger)', which is not a snapshot file")
         }
         for entry in entries.sorted(by: { ($0 == "manifest" ? 0 : 1, $0) < ($1 == "manifest" ? 0 : 1, $1) }) {
             if unlink("\(place)/\(entry)") != 0 { throw .system("can't remove '\(place)/\(entry)'") }

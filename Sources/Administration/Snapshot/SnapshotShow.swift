@@ -15,12 +15,12 @@ enum SnapshotShow {
 
     private static func text(_ snapshot: SnapshotDirectory) -> String {
         let manifest = snapshot.manifest
-        var text = "snapshot \(manifest.id), begun by node \(manifest.initiator): \(manifest.outcome)"
-        text += manifest.isStrict ? ", a point in real time\n" : ", consistent, not a point in real time\n"
+        var text = "snapshot \(manifest.id), started by node \(manifest.initiator): \(manifest.outcome)"
+        text += manifest.isStrict ? ", strict (point in time)\n" : ", causal (consistent, but not a point in time)\n"
         for file in snapshot.parts {
             let state = file.state
             let figures = SnapshotFigures(file)
-            text += "node \(state.run.node), run \(state.run.incarnation): \(state.role), term \(state.term), "
+            text += "node \(state.run.node), incarnation \(state.run.incarnation): \(state.role), term \(state.term), "
             text += "leader \(state.leader.map { "\($0)" } ?? "none"), log \(state.baseIndex.next) to \(state.lastIndex), "
             text += "committed \(state.commitIndex), applied \(state.appliedIndex), \(counted(figures.keys, "key")), "
             text += "digest \(figures.digest)\n"

@@ -20,7 +20,7 @@ enum SnapshotTake {
         let collected: SnapshotCollector.Collected
         do throws(Failure) { collected = try collector.collect(into: target, allowsAbsent: false) } catch {
             throw Failure(
-                "snapshot \(id) is \(facts.state), and not fetched: \(error.message)\n'kvctl snapshot fetch \(id) DIR' tries again"
+                "snapshot \(id) is \(facts.state), but fetching it failed: \(error.message)\nTo retry, run 'kvctl snapshot fetch \(id) DIR'"
             )
         }
         Console.output(
@@ -30,7 +30,7 @@ enum SnapshotTake {
     }
 
     static let exclusive = Failure.usage(
-        "--strict and --causal exclude each other: a snapshot is a point in real time, or it need not be")
+        "give either --strict or --causal, not both")
 
     /// What is asked of a node.
     struct Request {
@@ -52,7 +52,7 @@ enum SnapshotTake {
         var bar = ProgressBar("recording", isWanted: !isQuiet)
         defer { bar.clear() }
         let facts = try wait(for: id, &server, request, cluster, &bar, stop)
-        if facts.state == "aborted" { throw Failure("snapshot \(id) is aborted; missing: \(SnapshotFacts.text(facts.missing))") }
+        if facts.state == "aborted" { throw Failure("snapshot \(id) was aborted; missing: \(SnapshotFacts.text(facts.missing))") }
         return (id, facts)
     }
 
@@ -78,21 +78,23 @@ enum SnapshotTake {
         while true {
             guard let facts = try server.status(id) else {
                 throw Failure(
-                    "node \(server.node.id) has forgotten snapshot \(id): it was started anew, or has taken very many since")
+                    "node \(server.node.id) no longer knows snapshot \(id): it restarted, or has taken many snapshots since")
             }
             if facts.state != "open" && (facts.state == "aborted" || facts.manifestBytes > 0) { return facts }
             let elapsed = monotonicNow() - began
             if facts.state != "open" && over == nil { over = monotonicNow() }
             if let over, over + .milliseconds(5_000) < monotonicNow() {
-                throw Failure("node \(server.node.id) can't store the manifest of snapshot \(id); its log says why")
+                throw Failure(
+                    "node \(server.node.id) can't store the manifest of snapshot \(id); see the node's log for the reason")
             }
-            if elapsed > limit { throw Failure("snapshot \(id) does not end; see 'kvctl kv.snapshot status \(id)'") }
+            if elapsed > limit { throw Failure("snapshot \(id) did not finish in time; see 'kvctl kv.snapshot status \(id)'") }
             try stop?.check()
             if elapsed > .milliseconds(1_000) && !isExplained {
                 isExplained = true
                 bar.clear()
                 for node in Servers.silent(cluster) {
-                    Console.error("node \(node) does not answer; the snapshot waits for its part as long as it may (--timeout)\n")
+                    Console.error(
+                        "node \(node) is not responding; waiting for its part until the snapshot times out (--timeout)\n")
                 }
             }
             bar.show(elapsed: elapsed)

@@ -16,17 +16,17 @@ final class SnapshotTarget {
     init(_ path: String) throws(Failure) {
         self.path = path
         isNew = mkdir(path, 0o755) == 0
-        if !isNew && errno != EEXIST { throw .system("can't make the directory '\(path)'") }
+        if !isNew && errno != EEXIST { throw .system("can't create the directory '\(path)'") }
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw .system("can't open the directory '\(path)'") }
         // From here on deinit cleans up.
         if flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
             isWhole = true
-            throw Failure("another kvctl is bringing a snapshot into '\(path)'")
+            throw Failure("another kvctl is writing a snapshot into '\(path)'")
         }
         if !(try directoryEntries(path)).isEmpty {
             isWhole = true
-            throw Failure("'\(path)' is not empty: a snapshot has a directory of its own")
+            throw Failure("'\(path)' is not empty; each snapshot needs its own directory")
         }
     }
 

@@ -35,7 +35,7 @@ extension SpaceTime {
             <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 \(SpaceTime.number(Size.width)) \(height)" \
             width="\(SpaceTime.number(Size.width))" height="\(height)" role="img">
             <title>\(SpaceTime.escaped(title))</title>
-            <desc>\(SpaceTime.escaped(subtitle)). A line for each node, time from left to right; the cut goes through the moments at which the nodes \
+            <desc>\(SpaceTime.escaped(subtitle)). One line per node, with time running left to right. The cut connects the points where the nodes \
             recorded their states.</desc>
             \(SpaceTime.style)
             <rect class="paper" width="100%" height="100%"/>

@@ -159,11 +159,11 @@ package struct SpaceTime: Equatable, Sendable {
         for node in nodes {
             guard let shift = places.shifts[node.id] else { continue }
             notes.append(
-                "Clocks disagree: by its own, node \(node.id) got a marker before it was sent; it is drawn \(SpaceTime.duration(shift)) later."
+                "Clocks disagree: by its own clock, node \(node.id) received a marker before it was sent; it is drawn \(SpaceTime.duration(shift)) later."
             )
         }
         if places.hasGuesses {
-            notes.append("The parts are of an older format and do not say when markers came: where the arrows end is a guess.")
+            notes.append("These parts use an older format without marker arrival times, so the arrow ends are estimated.")
         }
         return notes
     }

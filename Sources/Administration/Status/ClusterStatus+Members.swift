@@ -28,7 +28,8 @@ extension ClusterStatus {
                 node.state = .unreachable
                 node.reason =
                     member.isLinked
-                    ? "it takes clients on its own machine alone" : "node \(witness.id) has no link with it at \(member.peer)"
+                    ? "it accepts clients only from its own machine"
+                    : "node \(witness.id) is not connected to it at \(member.peer)"
             }
             all.append(node)
         }

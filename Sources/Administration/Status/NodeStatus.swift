@@ -63,7 +63,7 @@ package struct NodeStatus: Equatable, Sendable {
     package var whyCommandsWait: String? {
         if text("standing-reason") != nil { return "node \(id) is \(reason)" }
         if number("leader") != 0 { return nil }
-        return "node \(id) knows no leader; a majority of the nodes must run and reach each other"
+        return "node \(id) has no leader; a quorum of nodes must be running and connected"
     }
 
     /// Takes the reply of KV.STATUS, an array or map of names and values.
@@ -72,7 +72,7 @@ package struct NodeStatus: Equatable, Sendable {
     package mutating func take(_ reply: Reply) throws(Failure) {
         if reply.isError { throw Failure("\(client): \(reply.text ?? "error")") }
         guard let elements = reply.elements, elements.count % 2 == 0 else {
-            throw Failure("\(client) answers KV.STATUS with something else; is it a kvd?")
+            throw Failure("unexpected reply to KV.STATUS from \(client); is it a kvd?")
         }
         figures = stride(from: 0, to: elements.count, by: 2).map { (elements[$0].text ?? "", elements[$0 + 1]) }
         if let reason = text("standing-reason") { self.reason = "out of service until it has its state back: \(reason)" }
@@ -83,7 +83,7 @@ package struct NodeStatus: Equatable, Sendable {
         if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {
             return "Log in with --user and --password-file, or KVCTL_USER and KVCTL_PASSWORD"
         }
-        return reason.contains("TLS") || reason.contains("certificate") ? "See --tls-ca-file, and KVCTL_TLS_CA_FILE" : nil
+        return reason.contains("TLS") || reason.contains("certificate") ? "See --tls-ca-file or KVCTL_TLS_CA_FILE" : nil
     }
 
     /// What a server says of itself.

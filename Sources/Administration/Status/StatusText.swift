@@ -6,7 +6,8 @@ package enum StatusText {
     /// A table for people, one node a line.
     package static func table(_ status: ClusterStatus) -> String {
         let header = [
-            "NODE", "CLIENTS AT", "PID", "STATE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "CLIENTS", "KEYS",
+            "NODE", "CLIENT ADDRESS", "PID", "STATE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "CLIENTS",
+            "KEYS",
         ]
         let table = TextTable(header, status.nodes.map { row($0, lag: status.lag(of: $0)) })
         var text = table.line(0) { Colour.faint.paint($0) }

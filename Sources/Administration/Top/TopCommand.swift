@@ -5,16 +5,17 @@ import Client
 /// `kvctl top`: what the nodes do, again and again.
 struct TopCommand {
     static let interval = Option(
-        "interval", default: 1.0, placeholder: "seconds", help: "Time between two views.",
+        "interval", default: 1.0, placeholder: "seconds", help: "Refresh interval.",
         problem: { (seconds: Double) in seconds < 0.1 || seconds > 3600 ? "0.1 to 3600 seconds" : nil })
-    static let count = Option<Int>("count", help: "End after this many views.", problem: { $0 < 1 ? "a number above 0" : nil })
+    static let count = Option<Int>(
+        "count", help: "Exit after this many refreshes.", problem: { $0 < 1 ? "a number above 0" : nil })
 
     static let command = ToolCommand(
         "top", on: .server, abstract: "Shows nodes, throughput, latency and the busiest commands, live.",
         discussion: """
-            On a terminal the view is redrawn until q or Ctrl-C. Into a pipe, with --count and with --json one view follows the other. \
-            Rates and mean times are those of the last interval; a blocking command's time includes its wait. The commands that \
-            this view sends (INFO, KV.STATUS, KV.MEMBER, AUTH) are not counted.
+            On a terminal, the view refreshes until you press q or Ctrl-C. With --count, --json or a pipe, each refresh is printed after \
+            the previous one. Rates and mean latencies cover the last interval; the latency of a blocking command includes its wait. The \
+            commands that top itself sends (INFO, KV.STATUS, KV.MEMBER, AUTH) are not counted.
             """,
         declares: [interval, count], action: .top)
 
@@ -25,7 +26,7 @@ struct TopCommand {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         var top = TopCommand(values: values, status: try ClusterStatus.chosen(values))
         if !top.status.nodes.contains(where: { $0.state == .running }) {
-            throw Failure("no node answers\n" + StatusText.table(top.status))
+            throw Failure("no node responds\n" + StatusText.table(top.status))
         }
         top.show()
         return 0

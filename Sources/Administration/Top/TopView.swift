@@ -23,8 +23,8 @@ package struct TopView {
 
     /// For people.
     package var lines: [Line] {
-        var headline = status.leader.map { "node \($0.id) leads in term \($0.number("term") ?? 0)" } ?? "no node leads"
-        headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes answer"
+        var headline = status.leader.map { "node \($0.id) is the leader in term \($0.number("term") ?? 0)" } ?? "no leader"
+        headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
         var lines = [Line(text: headline, colour: status.leader == nil ? .red : .bold), Line(text: "")]
         func add(_ table: TextTable, _ colours: [Colour?]) {

@@ -73,13 +73,14 @@ package final class LoadGenerator {
     /// Connects all clients, to the addresses in turn.
     package init(_ load: Load, to addresses: [Address]) throws(Failure) {
         check(
-            !addresses.isEmpty && load.clients > 0 && load.pipeline > 0 && load.keys > 0, "a load has servers, clients and keys")
+            !addresses.isEmpty && load.clients > 0 && load.pipeline > 0 && load.keys > 0, "a load needs servers, clients and keys"
+        )
         self.load = load
         replies = load.workload.replies
         maker = RequestMaker(load)
         clients = .allocate(capacity: load.clients)
         epoll = epoll_create1(0)
-        if epoll < 0 { throw .system("can't make an epoll instance") }
+        if epoll < 0 { throw .system("can't create an epoll instance") }
         for index in 0..<load.clients {
             let address = addresses[index % addresses.count]
             let stream = try Connection(to: address, timeout: .milliseconds(5000)).stream
@@ -146,7 +147,7 @@ package final class LoadGenerator {
             }
         }
         if !isEnding { result.elapsed = monotonicNow() - start }
-        check(busy == 0, "a round ends with no reply on its way")
+        check(busy == 0, "a round ends with no reply outstanding")
         if let pace { result.overdue = pace.due(at: start + result.elapsed) &- pace.sent }
         idle.removeAll()
         return result
@@ -205,7 +206,7 @@ package final class LoadGenerator {
             return
         case .closed(_): throw Failure("\(clients[index].address) closed a connection")
         case .failed(let code): throw .system("lost a connection to \(clients[index].address)", code)
-        case .refused(let reason): throw Failure("no TLS with \(clients[index].address): \(reason)")
+        case .refused(let reason): throw Failure("TLS with \(clients[index].address) failed: \(reason)")
         }
         if clients[index].isBlocked {
             clients[index].isBlocked = false
@@ -221,7 +222,7 @@ package final class LoadGenerator {
         case .wouldBlock: return
         case .closed(_): throw Failure("\(client.pointee.address) closed a connection")
         case .failed(let code): throw .system("lost a connection to \(client.pointee.address)", code)
-        case .refused(let reason): throw Failure("no TLS with \(client.pointee.address): \(reason)")
+        case .refused(let reason): throw Failure("TLS with \(client.pointee.address) failed: \(reason)")
         }
         // A message of TLS itself.
         if input.isEmpty { return }
@@ -231,7 +232,7 @@ package final class LoadGenerator {
         scanning: while true {
             switch client.pointee.scanner.next(in: view.dropFirst(position)) {
             case .reply(let consumed, let isError):
-                if client.pointee.pending == 0 { throw Failure("\(client.pointee.address) replies without being asked") }
+                if client.pointee.pending == 0 { throw Failure("\(client.pointee.address) sent an unexpected reply") }
                 client.pointee.pending -= 1
                 if isError { note(view.slice(position, consumed)) }
                 position += consumed

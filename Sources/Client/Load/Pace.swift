@@ -11,7 +11,7 @@ package struct Pace: Equatable, Sendable {
 
     /// A load that begins at `start`.
     package init(requestsPerSecond: Double, start: Instant) {
-        check(requestsPerSecond > 0, "a rate is more than nothing")
+        check(requestsPerSecond > 0, "the rate is positive")
         requestsPerInterval = requestsPerSecond * Double(Pace.interval.rawValue) / 1e9
         self.start = start
     }
