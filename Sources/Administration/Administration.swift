@@ -1,27 +1,25 @@
 // Administration: the commands of kvctl, the operator's tool.
 //
-// Owns a local cluster (starts `kvd` processes, stops them, breaks them on request), shows what the nodes say of
-// themselves, sends single Redis commands, measures servers under load, takes, checks and restores snapshots, brings RDB
-// files in and out, and reads the log of a stopped node.
+// It runs local clusters of `kvd` processes, shows node status, changes membership, sends Redis commands, runs benchmarks,
+// takes, verifies and restores snapshots, imports and exports RDB files, and inspects the log of a stopped node.
 //
-// It never changes the data of a node that exists: a restoration makes a new cluster's directory. It never needs a running
-// cluster for its help. Results go to standard output, problems to standard error; the exit code is 0, 1 (the operation failed) or 64
-// (called wrongly).
+// It never modifies an existing node's files: restore and recovery create a new cluster directory. Help works without a running
+// cluster. Results go to standard output and errors to standard error. The exit code is 0, 1 (failure) or 64 (usage error).
 //
-// It is compiled without optimization (docs/decisions/0058-modules-side-by-side.md): what runs for each key, byte or request belongs
-// into `Client` or `Transfer`.
+// This module is compiled without optimization (docs/decisions/0058-modules-side-by-side.md), so code that runs per key, byte or
+// request belongs in `Client` or `Transfer`.
 //
-// Start with `Tool`, which declares all commands, and `Subject`, which says what each works on; each has its file in
-// Commands/ or with its topic. Cluster/ runs processes, Status/ prints tables, Bench/ reports on loads, Snapshot/ works on
-// snapshots, Log/ on logs, Recovery/ rebuilds a stopped cluster, Top/ is the live view.
+// Start with `Tool`, which declares all commands, and `CommandScope`, which decides the global options of each. The commands
+// are in Commands/ or in the directory of their topic: Cluster/ (local processes), Members/, Status/, Top/, Bench/, Snapshot/,
+// Log/ and Recovery/.
 
 import ArgumentParsing
 import Client
 import Glibc
 
-/// Carries out a command line of kvctl; returns the exit code.
+/// Runs a kvctl command line and returns the exit code.
 package func administer(_ arguments: [String]) -> Int32 {
-    // A reader that went away (`kvctl keys '*' | head`) is an error to report, not a signal to die from.
+    // Handle a closed pipe (`kvctl keys '*' | head`) as a write error instead of dying from SIGPIPE.
     signal(SIGPIPE, SIG_IGN)
     switch Tool.command.installed(Tool.installation).parse(arguments) {
     case .message(let text):
@@ -32,7 +30,7 @@ package func administer(_ arguments: [String]) -> Int32 {
         return usageExitCode
     case .run(let action, let values):
         do throws(Failure) {
-            if action.asksServers { try Access.choose(values) }
+            if action.connectsToServers { try Access.choose(values) }
             return try action.run(values)
         } catch {
             Console.error("Error: \(error.message)\n")
@@ -42,8 +40,8 @@ package func administer(_ arguments: [String]) -> Int32 {
 }
 
 extension Tool.Action {
-    /// The others are not stopped by a mistake in the environment's password or TLS files.
-    fileprivate var asksServers: Bool {
+    /// Commands that never connect must not fail because of a bad password file or TLS file in the environment.
+    fileprivate var connectsToServers: Bool {
         switch self {
         case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot,
             .recover:

@@ -1,6 +1,6 @@
 import Client
 
-/// Cells in columns, each as wide as its widest one.
+/// A text table whose columns are as wide as their widest cell.
 struct TextTable {
     private let lines: [[String]]
     private let widths: [Int]
@@ -11,12 +11,12 @@ struct TextTable {
         widths = header.indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
     }
 
-    /// Everything, the header first.
+    /// The header and all rows.
     var text: String { lines.indices.map { line($0) }.joined() }
 
     /// One line; 0 is the header.
     ///
-    /// - Parameter paint: gets each cell when it is padded, so that codes do not count as width.
+    /// - Parameter paint: colours each cell after padding, so that escape codes don't count towards the width.
     func line(_ number: Int, _ paint: (String) -> String = { $0 }) -> String {
         var text = ""
         for (column, cell) in lines[number].enumerated() {

@@ -18,15 +18,15 @@ package enum Tool {
         case stop, top, removeSnapshot
         case redisCommand
 
-        /// Whether there is something to print as JSON.
-        var hasFigures: Bool {
+        /// Whether the command supports `--json`.
+        var hasJSONOutput: Bool {
             switch self {
             case .down, .stop, .kill, .pause, .resume, .start, .transferLeader, .drawSnapshot: false
             default: true
             }
         }
 
-        /// Does it; returns the exit code.
+        /// Runs the command and returns the exit code.
         func run(_ values: Values) throws(Failure) -> Int32 {
             switch self {
             case .up: try ClusterUp.run(values)
@@ -36,8 +36,8 @@ package enum Tool {
             case .pause: try ClusterCommands.pause(values)
             case .resume: try ClusterCommands.resume(values)
             case .start: try ClusterCommands.start(values)
-            case .addNode: try ClusterGrowth.add(values)
-            case .removeNode: try ClusterGrowth.remove(values)
+            case .addNode: try ClusterResize.add(values)
+            case .removeNode: try ClusterResize.remove(values)
             case .listMembers: try MemberCommands.list(values)
             case .addMember: try MemberCommands.add(values)
             case .removeMember: try MemberCommands.remove(values)
@@ -108,7 +108,7 @@ package enum Tool {
 
     // For members.
     static let memberAddress = Argument<Address>("address", help: "Peer address of the new node, as host:port.")
-    static let memberWait = Option<Int>(
+    static let voterWait = Option<Int>(
         "wait", placeholder: "seconds", help: "Wait this long for the new node to become a voter, and show its progress.",
         problem: { (seconds: Int) in seconds < 0 || seconds > 86_400 ? "0 to 86400 seconds" : nil })
 
@@ -135,18 +135,19 @@ package enum Tool {
         "every", isRequired: true, placeholder: "interval", help: "Time between snapshots, such as 30s, 15m, 1h or 1d.")
     static let keep = Option(
         "keep", default: 24, placeholder: "count", help: "Number of snapshots to keep.", problem: between(1, 1_000_000))
-    static let shelf = Argument<String>("directory", help: "Backup directory; each snapshot gets its own subdirectory.")
+    static let backups = Argument<String>("directory", help: "Backup directory; each snapshot gets its own subdirectory.")
     static let firstSnapshot = Argument<String>("before", help: "Directory of the first snapshot.")
     static let secondSnapshot = Argument<String>("after", help: "Directory of the second snapshot.")
     static let diffKeys = Option(
         "keys", default: 10, help: "Maximum number of added, removed and changed keys to list, each.",
         problem: between(0, 1_000_000))
-    static let picture = Option<String>(
+    static let diagram = Option<String>(
         "output", short: "o", placeholder: "file", help: "File to write the SVG to. (default: standard output)")
     static let allowMissing = Flag("allow-missing", help: "Fetch the remaining parts even if some are no longer available.")
     static let snapshotTimeout = Option<UInt64>(
         "timeout", placeholder: "ms",
-        help: "Finish with the parts received so far after this time. (default: 10 s plus an allowance for the data size)",
+        help:
+            "Finish with the parts received so far after this time. (default: 10 s plus twice the estimated time to write and verify the data)",
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // For RDB files.
@@ -156,7 +157,7 @@ package enum Tool {
         "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
 
-    // For load.
+    // For benchmarks.
     static let workload = Option(
         "workload", default: Workload.set, placeholder: "name",
         help: "Requests to send: set, get, incr, mixed, or transaction (MULTI, five SETs, EXEC).")
@@ -270,7 +271,7 @@ package enum Tool {
 
                                 kvctl --server 10.0.0.1:7001 member add 10.0.0.4:7101
                             """,
-                        declares: [memberWait, memberAddress], action: .addMember),
+                        declares: [voterWait, memberAddress], action: .addMember),
                     ToolCommand(
                         "remove", on: .server, abstract: "Permanently removes a node.",
                         discussion:
@@ -280,7 +281,7 @@ package enum Tool {
                         "replace", on: .server, abstract: "Adds a node, waits until it is a voter, then removes the old node.",
                         discussion:
                             "Use it to replace a failed or retired machine. Start the new node while this command waits (600 s by default; see --wait).",
-                        declares: [memberWait, node, memberAddress], action: .replaceMember),
+                        declares: [voterWait, node, memberAddress], action: .replaceMember),
                 ]),
             ToolCommand(
                 "status", on: .server, abstract: "Shows each node's role, term, commit and applied index, lag and log size.",
@@ -365,7 +366,7 @@ package enum Tool {
 
                                 kvctl snapshot schedule --every 15m --keep 96 /backups
                             """,
-                        declares: [every, keep, strict, causal, snapshotTimeout, shelf],
+                        declares: [every, keep, strict, causal, snapshotTimeout, backups],
                         action: .scheduleSnapshots),
                     ToolCommand(
                         "restore", on: .machine, abstract: "Restores a snapshot into the data directory of a new cluster.",
@@ -399,7 +400,7 @@ package enum Tool {
                             and the cut. Times come from each node's own clock. If the clocks disagree, nodes are shifted until \
                             no marker arrives before it was sent, and the diagram notes this.
                             """,
-                        declares: [picture, replace, snapshotDirectory],
+                        declares: [diagram, replace, snapshotDirectory],
                         action: .drawSnapshot),
                 ]),
             RecoverCommand.command,

@@ -1,10 +1,10 @@
-// ArgumentParsing: command lines, declared instead of parsed by hand.
+// ArgumentParsing: declarative command-line parsing.
 //
-// Owns the description of a tool (commands with subcommands, options, flags and arguments), the parsing of words
-// against it, the help texts made from it, and the wording of usage errors with suggestions for typing errors.
+// A tool declares its commands, options, flags and arguments. This module parses a command line against those declarations, and
+// generates help texts and usage errors, with suggestions for typos.
 //
-// It never prints, never exits and never reads the environment: `ToolCommand.parse` turns words into an
-// `Invocation`, and the program's main does what it says. So everything here can be tested as plain values.
+// It never prints, exits or reads the environment. `ToolCommand.parse` returns an `Invocation` for the program's main to act on,
+// so everything here can be tested with plain values.
 //
 // A tool is declared with values:
 //
@@ -17,8 +17,8 @@
 //     case .failure(let error): …      // error.text: standard error, exit code 64
 //     }
 //
-// Start with `ToolCommand`; `Declarations` has the kinds of things that can be declared. `Installation` makes a configuration
-// file, a man page and completions of the same declarations.
+// Start with `ToolCommand`. `Declarations` has the kinds of declaration. `Installation` generates the configuration file, man
+// page, Markdown reference and shell completions from the same declarations.
 
-/// Exit code of a program that was called wrongly (EX_USAGE of sysexits.h).
+/// The exit code for a usage error (EX_USAGE in sysexits.h).
 package let usageExitCode: Int32 = 64

@@ -1,9 +1,10 @@
-/// Completion in shells. Their scripts know no option: they ask `tool --complete WORD…`, and offer files where it has nothing to say.
+/// Shell completion. The scripts contain no option names: they call `tool --complete WORD…`, and complete file names if it prints
+/// nothing.
 enum Completion {
-    /// What the last of `words` may become, one a line, with a tab before its description.
+    /// The completions for the last of `words`, one per line, each followed by a tab and its description.
     static func candidates<Action>(_ tool: ToolCommand<Action>, _ words: ArraySlice<String>) -> String {
-        let begun = words.last ?? ""
-        return offers(tool, after: words.dropLast(), wantsOption: begun.hasPrefix("-")).filter { $0.word.hasPrefix(begun) }
+        let prefix = words.last ?? ""
+        return offers(tool, after: words.dropLast(), wantsOption: prefix.hasPrefix("-")).filter { $0.word.hasPrefix(prefix) }
             .map { "\($0.word)\t\($0.help)\n" }.joined()
     }
 

@@ -1,4 +1,5 @@
-/// A tool's options in a file, one `name value` a line. Whatever the tool declares can stand there; the command line wins.
+/// A configuration file with one `name value` pair per line. It accepts the tool's declared options; the command line overrides
+/// it.
 package struct ConfigurationFile: Sendable {
     /// Why a file can't be read.
     package struct Unreadable: Error {
@@ -6,18 +7,18 @@ package struct ConfigurationFile: Sendable {
         package init(_ reason: String) { self.reason = reason }
     }
 
-    /// The longest file. A reader may stop one byte behind it.
+    /// The maximum file size. A reader may stop one byte past it.
     package static let bytesMax = 1 << 20
 
     let option: Option<String>
-    /// Options that say what to do with the file, and so can't stand in it.
+    /// Options that control how the file is used, and so can't appear in it.
     let commandLineOnly: [DeclarationDescription]
     private let read: @Sendable (String) -> Result<[UInt8], Unreadable>
 
     /// - Parameters:
     ///   - option: names the file.
-    ///   - beside: more options for the command line alone.
-    ///   - read: the bytes at a path.
+    ///   - beside: other options that are allowed only on the command line.
+    ///   - read: returns the content of the file at a path.
     package init(
         namedBy option: Option<String>, beside: [any Declaration] = [],
         read: @escaping @Sendable (String) -> Result<[UInt8], Unreadable>
@@ -31,7 +32,7 @@ package struct ConfigurationFile: Sendable {
         declarations.filter { declared in declared.isNamed && !commandLineOnly.contains { $0.name == declared.name } }
     }
 
-    /// Adds what the file says and the command line does not. Errors never quote the file: it may hold passwords.
+    /// Adds the file's settings for options not given on the command line. Errors never quote the file, which may hold passwords.
     func complete(_ values: inout Values, of declarations: [DeclarationDescription]) throws(Interruption) {
         guard let path = values[ifGiven: option] else { return }
         let bytes: [UInt8]
@@ -58,7 +59,8 @@ package struct ConfigurationFile: Sendable {
         }
     }
 
-    /// What a line sets, with its words as `Values` keeps them (nil for a flag that is off). Nil for comments and empty lines.
+    /// Parses a line into an option and its value as `Values` stores it (nil for a flag that is off). Nil for comments and blank
+    /// lines.
     private static func setting(
         in bytes: ArraySlice<UInt8>, among settings: [DeclarationDescription]
     ) throws(Unreadable) -> (DeclarationDescription, [String]?)? {
@@ -81,7 +83,7 @@ package struct ConfigurationFile: Sendable {
             }
             rest = rest.dropFirst().dropLast()
         } else if rest.contains(where: isBlank) || rest.first == UInt8(ascii: "#") {
-            // A comment behind a path or a password would become a part of it.
+            // A trailing comment would otherwise become part of a path or password.
             throw Unreadable("put a value with spaces in double quotes, and put comments on their own line")
         }
         let value = String(decoding: rest, as: UTF8.self)
@@ -89,7 +91,7 @@ package struct ConfigurationFile: Sendable {
             guard ["on", "yes", "off", "no"].contains(value) else { throw Unreadable("'\(name)' expects 'on' or 'off'") }
             return (declared, value == "on" || value == "yes" ? [] : nil)
         }
-        if let expected = declared.judge(value) { throw Unreadable("'\(name)' expects \(expected)") }
+        if let expected = declared.validate(value) { throw Unreadable("'\(name)' expects \(expected)") }
         return (declared, [value])
     }
 

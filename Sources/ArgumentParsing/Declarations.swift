@@ -1,12 +1,12 @@
 /// A type whose values can be written on a command line.
 package protocol ArgumentValue: Sendable {
-    /// Reads one word; nil when it is not such a value.
+    /// Parses an argument; nil if it is invalid.
     init?(argument: String)
-    /// What the word must be, to end the sentence "expected …".
+    /// Describes a valid value, to complete the sentence "expected …".
     static var expectation: String { get }
     /// How a default is shown in help.
     var argumentText: String { get }
-    /// The words that a shell offers; none where they can't be listed.
+    /// The values offered by shell completion; empty if they can't be listed.
     static var choices: [String] { get }
 }
 
@@ -43,7 +43,7 @@ extension Double: ArgumentValue {
     package static var expectation: String { "a number" }
 }
 
-/// Enumerations of words come for free: declare `enum Mode: String, CaseIterable, ArgumentValue`.
+/// Supports string enums: declare `enum Mode: String, CaseIterable, ArgumentValue`.
 extension ArgumentValue where Self: RawRepresentable & CaseIterable, RawValue == String {
     package init?(argument: String) { self.init(rawValue: argument) }
     package static var expectation: String { "one of " + allCases.map { "'\($0.rawValue)'" }.joined(separator: ", ") }
@@ -51,13 +51,12 @@ extension ArgumentValue where Self: RawRepresentable & CaseIterable, RawValue ==
     package static var choices: [String] { allCases.map(\.rawValue) }
 }
 
-/// Something that a command declares. Only the types of this file conform.
+/// An option, flag or argument of a command. Only the types in this file conform.
 package protocol Declaration: Sendable {
-    /// What parsing and help need to know.
     var description: DeclarationDescription { get }
 }
 
-/// The untyped side of a declaration.
+/// A type-erased declaration, used by parsing and help.
 package struct DeclarationDescription: Sendable {
     enum Kind { case option, flag, argument, rest }
     var kind: Kind
@@ -68,16 +67,16 @@ package struct DeclarationDescription: Sendable {
     var defaultText: String?
     var isRequired: Bool
     var choices: [String] = []
-    /// nil when the word is acceptable, else what was expected.
-    var judge: @Sendable (String) -> String?
+    /// Returns nil for a valid value, otherwise a description of what was expected.
+    var validate: @Sendable (String) -> String?
 
-    /// Whether it is given by name, not by place.
+    /// True for options and flags, false for positional arguments.
     var isNamed: Bool { kind == .option || kind == .flag }
 
-    /// Whether a word is its name, long or short.
+    /// Whether `word` is its long or short name.
     func isCalled(_ word: String) -> Bool { isNamed && (word == "--" + name || word == short.map { "-\($0)" }) }
 
-    /// As it is written in messages: "--port <port>", "<node>".
+    /// The form used in messages: "--port <port>", "<node>".
     var title: String {
         switch kind {
         case .option: "--\(name) <\(placeholder)>"
@@ -88,7 +87,7 @@ package struct DeclarationDescription: Sendable {
     }
 }
 
-/// A named value: `--name value` or `--name=value`. When given twice, the last one counts.
+/// A named value: `--name value` or `--name=value`. If it is given twice, the last value wins.
 package struct Option<Value: ArgumentValue>: Declaration {
     package let description: DeclarationDescription
     let fallback: Value?
@@ -97,12 +96,12 @@ package struct Option<Value: ArgumentValue>: Declaration {
     ///
     /// - Parameters:
     ///   - name: without the dashes.
-    ///   - short: one letter that does the same.
+    ///   - short: a one-letter alias.
     ///   - fallback: the value when the option is not given. Without one, read it with `values[ifGiven:]`.
     ///   - isRequired: whether it is an error to leave it out.
-    ///   - placeholder: the value's name in help; the option's name unless given.
+    ///   - placeholder: the value's name in help; defaults to the option's name.
     ///   - help: one sentence.
-    ///   - problem: says what is expected when a value that was read is not acceptable ("a port above 1023").
+    ///   - problem: validates a parsed value. Returns what was expected ("a port above 1023"), or nil if it is valid.
     package init(
         _ name: String, short: Character? = nil, default fallback: Value? = nil, isRequired: Bool = false,
         placeholder: String? = nil, help: String, problem: (@Sendable (Value) -> String?)? = nil
@@ -111,7 +110,7 @@ package struct Option<Value: ArgumentValue>: Declaration {
         description = DeclarationDescription(
             kind: .option, name: name, short: short, placeholder: placeholder ?? name, help: help,
             defaultText: fallback?.argumentText, isRequired: isRequired, choices: Value.choices,
-            judge: { word in
+            validate: { word in
                 guard let value = Value(argument: word) else { return Value.expectation }
                 return problem?(value)
             })
@@ -126,16 +125,16 @@ package struct Flag: Declaration {
     ///
     /// - Parameters:
     ///   - name: without the dashes.
-    ///   - short: one letter that does the same.
+    ///   - short: a one-letter alias.
     ///   - help: one sentence.
     package init(_ name: String, short: Character? = nil, help: String) {
         description = DeclarationDescription(
             kind: .flag, name: name, short: short, placeholder: "", help: help, defaultText: nil, isRequired: false,
-            judge: { _ in nil })
+            validate: { _ in nil })
     }
 }
 
-/// A value by its place.
+/// A positional argument.
 package struct Argument<Value: ArgumentValue>: Declaration {
     package let description: DeclarationDescription
 
@@ -145,55 +144,55 @@ package struct Argument<Value: ArgumentValue>: Declaration {
     ///   - name: as shown in help.
     ///   - isRequired: whether it is an error to leave it out.
     ///   - help: one sentence.
-    ///   - problem: says what is expected when a value that was read is not acceptable.
+    ///   - problem: validates a parsed value. Returns what was expected, or nil if it is valid.
     package init(
         _ name: String, isRequired: Bool = true, help: String, problem: (@Sendable (Value) -> String?)? = nil
     ) {
         description = DeclarationDescription(
             kind: .argument, name: name, short: nil, placeholder: name, help: help, defaultText: nil, isRequired: isRequired,
-            judge: { word in
+            validate: { word in
                 guard let value = Value(argument: word) else { return Value.expectation }
                 return problem?(value)
             })
     }
 }
 
-/// All words from the first one that no other argument takes, as they are, dashes included.
+/// All remaining arguments after the other positional ones, verbatim, including any that start with a dash.
 package struct RestOfLine: Declaration {
     package let description: DeclarationDescription
 
-    /// Declares what takes the rest of the line.
     package init(_ name: String, isRequired: Bool = false, help: String) {
         description = DeclarationDescription(
             kind: .rest, name: name, short: nil, placeholder: name, help: help, defaultText: nil, isRequired: isRequired,
-            judge: { _ in nil })
+            validate: { _ in nil })
     }
 }
 
-/// What a command makes of an option of a command above it that it has no use for. Whatever a command does not list here, it hears.
-package struct Unheard: Sendable {
+/// An inherited option that a subcommand does not use. A subcommand accepts every inherited option that it does not list this
+/// way.
+package struct UnusedOption: Sendable {
     let name: String
-    /// Nil when the option is passed over.
+    /// Nil if the option is ignored.
     let reason: String?
 
-    /// To give the option is an error.
+    /// Giving the option is an error.
     ///
-    /// - Parameter reason: goes on after "'tool command' does not take '--option': ".
-    package static func refused(_ declaration: any Declaration, _ reason: String) -> Unheard {
-        Unheard(name: declaration.description.name, reason: reason)
+    /// - Parameter reason: completes the message "'tool command' does not take '--option': ".
+    package static func rejected(_ declaration: any Declaration, _ reason: String) -> UnusedOption {
+        UnusedOption(name: declaration.description.name, reason: reason)
     }
 
-    /// The option may be given and changes nothing: it is about something that this command does not have to do with.
-    package static func passedOver(_ declaration: any Declaration) -> Unheard {
-        Unheard(name: declaration.description.name, reason: nil)
+    /// The option is accepted but has no effect, and help does not list it.
+    package static func ignored(_ declaration: any Declaration) -> UnusedOption {
+        UnusedOption(name: declaration.description.name, reason: nil)
     }
 }
 
-/// The values of one invocation, read by what declared them.
+/// The parsed values of one invocation, looked up by their declarations.
 package struct Values: Sendable {
     var words: [String: [String]] = [:]
 
-    /// The option's value, or its default. The option has a default or is required.
+    /// The option's value, or its default. The option must have a default or be required.
     package subscript<Value>(option: Option<Value>) -> Value {
         guard let value = self[ifGiven: option] ?? option.fallback else {
             fatalError("option --\(option.description.name) is read without a default: it must be declared and required")

@@ -1,4 +1,4 @@
-/// Makes help texts, in the layout of swift-argument-parser.
+/// Generates help texts in the layout of swift-argument-parser.
 enum Help {
     static let width = 80
     static let column = 26
@@ -6,11 +6,11 @@ enum Help {
     /// "kvctl cluster up".
     static func title<Action>(_ path: [ToolCommand<Action>]) -> String { path.map { $0.name }.joined(separator: " ") }
 
-    /// The options and flags that the last command of `path` hears, by who declares them, outermost first.
+    /// The options and flags that the last command of `path` uses, grouped by the declaring command, outermost first.
     static func named<Action>(_ path: [ToolCommand<Action>]) -> [[DeclarationDescription]] {
-        let unheard = Set(path[path.count - 1].unheard.map(\.name))
+        let unusedOptions = Set(path[path.count - 1].unusedOptions.map(\.name))
         return path.enumerated().map { depth, command in
-            command.declarations.filter { $0.isNamed && (depth == path.count - 1 || !unheard.contains($0.name)) }
+            command.declarations.filter { $0.isNamed && (depth == path.count - 1 || !unusedOptions.contains($0.name)) }
         }
     }
 
@@ -20,7 +20,7 @@ enum Help {
         var parts = [title(path)]
         let named = named(path).flatMap { $0 }
         let optional = named.filter { !$0.isRequired }
-        // A long list says less than the word.
+        // Abbreviate a long list.
         if optional.count > 4 {
             parts.append("[<options>]")
         } else {
@@ -28,13 +28,13 @@ enum Help {
         }
         parts += named.filter { $0.isRequired }.map { $0.title }
         if !command.subcommands.isEmpty { parts.append("<subcommand>") }
-        for place in command.declarations where !place.isNamed {
-            parts.append(place.isRequired ? place.title : "[\(place.title)]")
+        for argument in command.declarations where !argument.isNamed {
+            parts.append(argument.isRequired ? argument.title : "[\(argument.title)]")
         }
         return parts.joined(separator: " ")
     }
 
-    /// Everything that `--help` says about the last command of `path`.
+    /// The `--help` text for the last command of `path`.
     static func text<Action>(_ path: [ToolCommand<Action>]) -> String {
         let command = path[path.count - 1]
         var text = wrap("OVERVIEW: " + command.abstract, indent: 0) + "\n"
@@ -45,8 +45,8 @@ enum Help {
             }
         }
         text += "\n" + wrap("USAGE: " + usage(path), indent: 7) + "\n"
-        let places = command.declarations.filter { !$0.isNamed }
-        text += section("ARGUMENTS", places.map(row))
+        let positionals = command.declarations.filter { !$0.isNamed }
+        text += section("ARGUMENTS", positionals.map(row))
         text += section("OPTIONS", named(path).reversed().joined().map(row) + builtIn(path))
         let subcommands = command.subcommands.filter { !$0.isHidden }
         text += section("SUBCOMMANDS", subcommands.map { ($0.name, $0.abstract) })
@@ -58,12 +58,12 @@ enum Help {
         return text
     }
 
-    /// How it is written, and what it means.
+    /// The syntax and description of a declaration.
     static func row(_ declared: DeclarationDescription) -> (String, String) {
         ((declared.short.map { "-\($0), " } ?? "") + declared.title, help(declared))
     }
 
-    /// The rows of the options that nobody declares.
+    /// The rows for the built-in options.
     static func builtIn<Action>(_ path: [ToolCommand<Action>]) -> [(String, String)] {
         var rows: [(String, String)] = []
         if let installation = path[path.count - 1].installation { rows.append(("--generate <kind>", installation.help)) }
@@ -89,8 +89,7 @@ enum Help {
         return text
     }
 
-    /// Breaks a text into lines; all but the first are indented, and the first is taken to start at `indent` too (0 for the
-    /// unindented).
+    /// Wraps text that starts at column `indent`. Every line but the first is indented.
     static func wrap(_ text: String, indent: Int) -> String {
         var lines: [String] = []
         var line = ""

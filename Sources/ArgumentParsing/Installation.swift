@@ -1,17 +1,17 @@
-/// What an installed tool has beyond its command line. The files are made from its declarations: `tool --generate man`.
+/// The files that accompany an installed tool. They are generated from its declarations, as in `tool --generate man`.
 package struct Installation: Sendable {
     let manualSections: [(title: String, text: String)]
     let configuration: ConfigurationFile?
 
     /// - Parameters:
-    ///   - manualSections: the end of the man page, written like a command's discussion.
-    ///   - configuration: where options stand besides the command line.
+    ///   - manualSections: the closing sections of the man page, formatted like a command's discussion.
+    ///   - configuration: the tool's configuration file, if it has one.
     package init(manualSections: [(title: String, text: String)] = [], configuration: ConfigurationFile? = nil) {
         self.manualSections = manualSections
         self.configuration = configuration
     }
 
-    /// What `--generate` takes.
+    /// The valid values of `--generate`.
     var kinds: [String] { ["man", "bash", "zsh", "fish"] + (configuration == nil ? [] : ["config"]) }
 
     var help: String {
@@ -32,7 +32,7 @@ package struct Installation: Sendable {
 }
 
 extension ToolCommand {
-    /// The tool with `--generate`, and with the options of its configuration file.
+    /// Adds `--generate` and configuration file support to the tool.
     package func installed(_ installation: Installation) -> ToolCommand {
         var tool = self
         tool.installation = installation

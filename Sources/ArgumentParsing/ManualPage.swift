@@ -1,4 +1,4 @@
-/// A tool and all its commands as one page in the macros of man(7).
+/// Generates one man(7) page for a tool and all its commands.
 enum ManualPage {
     static func text<Action>(_ tool: ToolCommand<Action>, _ installation: Installation) -> String {
         let release = (tool.version ?? "").split(separator: " ").prefix(2).joined(separator: " ")
@@ -15,7 +15,7 @@ enum ManualPage {
     private static func commands<Action>(below path: [ToolCommand<Action>]) -> [String] {
         var lines: [String] = []
         for command in path[path.count - 1].subcommands where !command.isHidden {
-            let refused = command.unheard.filter { $0.reason != nil }.map { "--" + $0.name }.joined(separator: ", ")
+            let refused = command.unusedOptions.filter { $0.reason != nil }.map { "--" + $0.name }.joined(separator: ", ")
             let texts = [command.abstract, command.discussion, refused.isEmpty ? "" : "Does not take \(refused)."]
             lines.append(".SS " + escaped(Help.usage(path + [command])))
             lines += paragraphs(texts.joined(separator: "\n\n")) + items(command.declarations.map(Help.row))
@@ -28,7 +28,7 @@ enum ManualPage {
         rows.flatMap { [".TP", "\\fB\(escaped($0.0))\\fR", escaped($0.1)] }
     }
 
-    /// Empty lines part paragraphs; indented lines stay as they are.
+    /// Blank lines separate paragraphs. Indented lines are not reflowed.
     private static func paragraphs(_ text: String) -> [String] {
         var lines: [String] = []
         for paragraph in text.split(separator: "\n", omittingEmptySubsequences: false).split(whereSeparator: \.isEmpty) {

@@ -1,25 +1,25 @@
-/// One run over a command line.
+/// The state of parsing one command line.
 struct Parsing<Action: Sendable> {
-    /// From the tool down to the command that was named last.
+    /// The commands from the tool down to the innermost subcommand so far.
     private var path: [ToolCommand<Action>]
     private var words: ArraySlice<String>
     private var values = Values()
-    /// Declared arguments of the current command that have no value yet.
-    private var places: ArraySlice<DeclarationDescription> = []
+    /// The current command's positional arguments that have no value yet.
+    private var positionals: ArraySlice<DeclarationDescription> = []
 
     private var current: ToolCommand<Action> { path[path.count - 1] }
 
     init(tool: ToolCommand<Action>, words: ArraySlice<String>) {
         path = [tool]
         self.words = words
-        places = Parsing.places(of: tool)
+        positionals = Parsing.positionals(of: tool)
     }
 
-    private static func places(of command: ToolCommand<Action>) -> ArraySlice<DeclarationDescription> {
+    private static func positionals(of command: ToolCommand<Action>) -> ArraySlice<DeclarationDescription> {
         command.declarations.filter { !$0.isNamed }[...]
     }
 
-    /// The error with this message, at the command that was reached.
+    /// A usage error for the current command.
     func error(_ message: String) -> UsageError {
         UsageError(message: message, usage: Help.usage(path), command: Help.title(path))
     }
@@ -28,7 +28,7 @@ struct Parsing<Action: Sendable> {
         while let word = words.popFirst() {
             if word == "--" {
                 if let otherwise = current.otherwise, !words.isEmpty { return takeLine(otherwise, from: words) }
-                while let place = words.popFirst() { try positional(place) }
+                while let argument = words.popFirst() { try positional(argument) }
             } else if word == "-h" || word == "--help" {
                 throw .message(Help.text(path))
             } else if word == "--version", let version = path[0].version {
@@ -43,7 +43,7 @@ struct Parsing<Action: Sendable> {
                 if word == "help" { throw .message(try helpOnRest()) }
                 if let found = current.subcommands.first(where: { $0.name == word }) {
                     path.append(found)
-                    places = Parsing.places(of: found)
+                    positionals = Parsing.positionals(of: found)
                 } else if let otherwise = current.otherwise {
                     return takeLine(otherwise, from: [word] + words)
                 } else {
@@ -55,10 +55,10 @@ struct Parsing<Action: Sendable> {
             }
         }
         guard let action = current.action else {
-            // Just the group's name: its help says what can follow.
+            // Only a group's name was given, so show its help.
             throw values.words.isEmpty ? .message(Help.text(path)) : .usage("Missing expected subcommand")
         }
-        try refuseUnheard()
+        try rejectUnusedOptions()
         try path[0].installation?.configuration?.complete(&values, of: path[0].declarations)
         for command in path {
             for declared in command.declarations where declared.isRequired && !isGiven(declared) {
@@ -68,11 +68,11 @@ struct Parsing<Action: Sendable> {
         return .run(action, values)
     }
 
-    /// An option that was meant for something else than the command does must not be passed over in silence.
-    private func refuseUnheard() throws(Interruption) {
-        for unheard in current.unheard where values.words["--" + unheard.name] != nil {
-            guard let reason = unheard.reason else { continue }
-            throw .usage("'\(Help.title(path))' does not take '--\(unheard.name)': \(reason)")
+    /// Silently ignoring an option such as `--server` could run the command against the wrong target.
+    private func rejectUnusedOptions() throws(Interruption) {
+        for unusedOptions in current.unusedOptions where values.words["--" + unusedOptions.name] != nil {
+            guard let reason = unusedOptions.reason else { continue }
+            throw .usage("'\(Help.title(path))' does not take '--\(unusedOptions.name)': \(reason)")
         }
     }
 
@@ -103,18 +103,18 @@ struct Parsing<Action: Sendable> {
     }
 
     private mutating func positional(_ word: String) throws(Interruption) {
-        guard let place = places.first else { throw .usage("Unexpected argument '\(word)'") }
-        if place.kind == .rest {
-            values.words[place.name] = [word] + words
+        guard let argument = positionals.first else { throw .usage("Unexpected argument '\(word)'") }
+        if argument.kind == .rest {
+            values.words[argument.name] = [word] + words
             words = []
         } else {
-            try accept(word, place, key: place.name)
+            try accept(word, argument, key: argument.name)
         }
-        places = places.dropFirst()
+        positionals = positionals.dropFirst()
     }
 
     private mutating func accept(_ word: String, _ declared: DeclarationDescription, key: String) throws(Interruption) {
-        if let expected = declared.judge(word) {
+        if let expected = declared.validate(word) {
             throw .usage("The value '\(word)' is invalid for '\(declared.title)': expected \(expected)")
         }
         values.words[key, default: []].append(word)
@@ -160,7 +160,7 @@ package func suggestion(for word: String, among known: [String]) -> String {
     return best.map { ". Did you mean '\($0.name)'?" } ?? ""
 }
 
-/// Insertions, deletions, replacements and swaps of neighbours that turn `a` into `b`.
+/// The number of insertions, deletions, substitutions and adjacent transpositions that turn `a` into `b`.
 func editDistance(_ a: [UInt8], _ b: [UInt8]) -> Int {
     var before = [Int](repeating: 0, count: b.count + 1)
     var above = Array(0...b.count)

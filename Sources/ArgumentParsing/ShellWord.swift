@@ -1,4 +1,4 @@
-/// A word as a shell takes it: in quotes where it has anything but plain characters. For commands that are suggested.
+/// Quotes a word for a POSIX shell if necessary. Used in suggested commands.
 package func shellWord(_ word: String) -> String {
     let plain = "/._-+:,@%=".utf8
     let isPlain = word.utf8.allSatisfy { byte in

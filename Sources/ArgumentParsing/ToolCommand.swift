@@ -1,6 +1,6 @@
-/// What a command line asks for.
+/// The result of parsing a command line.
 package enum Invocation<Action: Sendable>: Sendable {
-    /// Do it.
+    /// Run this action.
     case run(Action, Values)
     /// `--help` or `--version`: print this to standard output, exit with 0.
     case message(String)
@@ -8,62 +8,62 @@ package enum Invocation<Action: Sendable>: Sendable {
     case failure(UsageError)
 }
 
-/// A command line that is wrong.
+/// An invalid command line or configuration file.
 package struct UsageError: Error, Equatable, Sendable {
-    /// What is wrong, in one line without a full stop.
+    /// One line, without a full stop.
     package var message: String
-    /// The usage line of the command; empty when the mistake is in a file.
+    /// The command's usage line; empty if the error is in the configuration file.
     package var usage: String
     /// The command as it was called: "kvctl cluster up".
     package var command: String
 
-    /// Everything to print.
+    /// The complete error output.
     package var text: String {
         "Error: \(message)\n" + (usage.isEmpty ? "" : "Usage: \(usage)\n") + "  See '\(command) --help' for more information.\n"
     }
 }
 
-/// A command of a tool: the tool itself, or a subcommand. `Action` is what the program wants to get back for a command,
-/// usually a closure or a case of its own enum.
+/// A tool or one of its subcommands. `Action` is what `parse` returns for the selected command, usually a closure or an enum
+/// case.
 package struct ToolCommand<Action: Sendable>: Sendable {
     package var name: String
     package var abstract: String
     package var discussion: String
-    /// What `--version` prints; only the outermost command's counts.
+    /// The output of `--version`. Only the outermost command's value is used.
     package var version: String?
     var declarations: [DeclarationDescription]
-    /// Options of commands above that mean nothing here.
-    var unheard: [Unheard]
+    /// Inherited options that this command rejects or ignores.
+    var unusedOptions: [UnusedOption]
     var subcommands: [ToolCommand]
     /// nil for a command that only groups others.
     var action: Action?
-    /// What a word means that is no subcommand: that word and all behind it become the `RestOfLine`.
+    /// The fallback for a word that is not a subcommand. That word and all following ones become the `RestOfLine`.
     var otherwise: (rest: String, action: Action)?
     /// Whether help leaves it out.
     var isHidden = false
     var installation: Installation?
 
-    /// A command that does something.
+    /// A command with an action.
     ///
     /// - Parameters:
     ///   - name: one word.
     ///   - abstract: one sentence.
-    ///   - discussion: more, for its own help; paragraphs are kept, indented lines are not wrapped.
+    ///   - discussion: details for the command's own help. Paragraphs are kept, and indented lines are not wrapped.
     ///   - version: for `--version`.
-    ///   - declares: options, flags and arguments, in the order of help and of places.
-    ///   - unheard: options of the commands above that it does not hear.
-    ///   - action: what it does.
+    ///   - declares: options, flags and arguments, in help order. Positional arguments are filled in this order.
+    ///   - unusedOptions: inherited options that the command rejects or ignores.
+    ///   - action: returned by `parse` when this command is selected.
     package init(
         _ name: String, abstract: String, discussion: String = "", version: String? = nil,
-        declares: [any Declaration] = [], unheard: [Unheard] = [], action: Action
+        declares: [any Declaration] = [], unusedOptions: [UnusedOption] = [], action: Action
     ) {
-        self.init(name, abstract, discussion, version, declares, unheard, [], action, nil)
+        self.init(name, abstract, discussion, version, declares, unusedOptions, [], action, nil)
     }
 
-    /// A command that groups others. What it declares, all of them accept, unless they say otherwise.
+    /// A command that groups subcommands. They inherit its options, except those they list in `unusedOptions`.
     ///
     /// - Parameters:
-    ///   - otherwise: gets the line when its first word is no subcommand.
+    ///   - otherwise: receives the rest of the line if its first word is not a subcommand.
     package init(
         _ name: String, abstract: String, discussion: String = "", version: String? = nil,
         declares: [any Declaration] = [], subcommands: [ToolCommand],
@@ -74,25 +74,26 @@ package struct ToolCommand<Action: Sendable>: Sendable {
 
     private init(
         _ name: String, _ abstract: String, _ discussion: String, _ version: String?, _ declares: [any Declaration],
-        _ unheard: [Unheard], _ subcommands: [ToolCommand], _ action: Action?, _ otherwise: (rest: RestOfLine, action: Action)?
+        _ unusedOptions: [UnusedOption], _ subcommands: [ToolCommand], _ action: Action?,
+        _ otherwise: (rest: RestOfLine, action: Action)?
     ) {
         self.name = name
         self.abstract = abstract
         self.discussion = discussion
         self.version = version
         declarations = declares.map { $0.description }
-        self.unheard = unheard
+        self.unusedOptions = unusedOptions
         self.subcommands = subcommands
         self.action = action
         self.otherwise = otherwise.map { ($0.rest.description.name, $0.action) }
     }
 
-    /// The names that lead to each command that does something, in the order of help: ["cluster", "up"].
+    /// The path of every command with an action, in help order: ["cluster", "up"].
     package var actions: [[String]] {
         (action == nil ? [] : [[]]) + subcommands.flatMap { command in command.actions.map { [command.name] + $0 } }
     }
 
-    /// Reads a command line, without the program's own name.
+    /// Parses a command line, excluding the program name.
     package func parse(_ words: [String]) -> Invocation<Action> {
         var parsing = Parsing(tool: self, words: words[...])
         do throws(Interruption) {
@@ -111,6 +112,6 @@ package struct ToolCommand<Action: Sendable>: Sendable {
 enum Interruption: Error {
     case message(String)
     case usage(String)
-    /// The configuration file is wrong.
+    /// The configuration file is invalid.
     case file(String)
 }

@@ -4,18 +4,17 @@ import Glibc
 import Posix
 import Synchronization
 
-/// How this run of kvctl gets in: TLS, user and password. Every `Connection` goes by it.
+/// The TLS and login settings of this kvctl process. Every `Connection` uses them.
 package struct Access: Sendable {
     var tls: (any TLSContext)?
-    /// What servers' certificates have to name, instead of the host that is asked.
+    /// The name to verify in server certificates, instead of the host name.
     var serverName: String?
-    /// User and password.
     var login: (user: String, password: String)?
 
     private static let chosen = Mutex(Access())
     static var current: Access { chosen.withLock { $0 } }
 
-    /// An option, and the variable of the environment that stands in for it.
+    /// An option with an environment variable as its fallback.
     private struct Setting {
         let option: Option<String>
         private let variable: String
@@ -44,7 +43,7 @@ package struct Access: Sendable {
         name.option,
     ]
 
-    /// Reads options, environment and files, before a command does anything.
+    /// Loads the settings from options, the environment and files. Call it before opening any connection.
     package static func choose(_ values: Values) throws(Failure) {
         let access = Access(tls: try context(values), serverName: name.value(values), login: try login(values))
         chosen.withLock { $0 = access }
@@ -77,5 +76,5 @@ package struct Access: Sendable {
     }
 }
 
-/// Nil where the variable is not set, or empty.
+/// Nil if the variable is unset or empty.
 private func environment(_ name: String) -> String? { getenv(name).flatMap { $0.pointee == 0 ? nil : String(cString: $0) } }

@@ -1,7 +1,7 @@
 import ArgumentParsing
 import Posix
 
-/// A host and a port: "127.0.0.1:7001", "localhost:7001", "[::1]:7001", or a port of this machine alone.
+/// A host and port: "127.0.0.1:7001", "localhost:7001" or "[::1]:7001". A bare port means 127.0.0.1.
 package struct Address: Equatable, Hashable, Sendable, ArgumentValue, CustomStringConvertible {
     package var host: String
     package var port: UInt16
@@ -31,7 +31,7 @@ package struct Address: Equatable, Hashable, Sendable, ArgumentValue, CustomStri
     package var argumentText: String { description }
     package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// The socket addresses that the name stands for, in the order in which they are to be tried; one at least.
+    /// Resolves the host to at least one socket address, in the order to try them.
     package func resolved() throws(Failure) -> [SocketAddress] {
         do throws(PosixError) { return try SocketAddress.all(of: try HostAndPort(description)) } catch {
             guard case .address(_, let reason) = error else { throw Failure("\(error)") }

@@ -1,6 +1,6 @@
-// Client: kvctl's ways to servers, files and the terminal.
+// Client: kvctl's access to servers, files and the terminal.
 //
-// Owns connections with their TLS and logins, the load generator (`Load/`), files that are mapped or appear whole, progress, and the texts of
-// replies, numbers and log records (`Text/`). It never knows what a command of kvctl means.
+// It contains connections with TLS and login, the load generator (`Load/`), memory-mapped and atomically written files, progress
+// bars, and the formatting of replies, numbers and log records (`Text/`). It knows nothing about kvctl's commands.
 //
 // Start with `Connection` and `Console`.

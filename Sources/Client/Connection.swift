@@ -5,7 +5,7 @@ import RESP
 /// The monotonic clock.
 package func monotonicNow() -> Instant { SystemClock.instant() }
 
-/// Connects to a server; all addresses of its name are tried.
+/// Connects to a server, trying every address that its host resolves to.
 ///
 /// - Throws: a failure that names the address and the reason: refused, timed out, unknown host.
 private func connect(to address: Address, deadline: Instant) throws(Failure) -> ClientStream {
@@ -19,19 +19,18 @@ private func connect(to address: Address, deadline: Instant) throws(Failure) -> 
     }
 }
 
-/// A connection to a Redis server that asks one thing after another and waits for the answers.
+/// A blocking connection to a Redis server.
 package final class Connection {
-    /// Who is asked.
     package let address: Address
-    /// Ends every wait when one has come.
+    /// If set, a stop signal cancels any wait.
     package var stop: StopSignals?
-    /// For who goes on without waiting, once nothing is on its way.
+    /// The load generator takes over the stream for non-blocking I/O while no request is outstanding.
     let stream: ClientStream
     private let input = ByteBuffer(capacity: 16 << 10)
     private let output = ByteBuffer(capacity: 4 << 10)
     private var parser = ReplyParser()
 
-    /// Connects within `timeout`, and gets in as `Access` says.
+    /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.
     package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000)) throws(Failure) {
         self.address = address
         let deadline = monotonicNow() + timeout
@@ -59,7 +58,7 @@ package final class Connection {
         try send(output, deadline: deadline)
     }
 
-    /// Sends commands that are written already; the buffer is empty afterwards.
+    /// Sends already encoded commands and empties the buffer.
     package func send(_ commands: ByteBuffer, deadline: Instant = .never) throws(Failure) {
         while true {
             switch stream.send(commands) {
@@ -103,11 +102,11 @@ package final class Connection {
 
     private func wait(forRoom: Bool, _ deadline: Instant) throws(Failure) {
         while true {
-            // Signals that are blocked do not end a wait.
+            // Blocked signals don't interrupt a wait, so poll for them.
             let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))
             if stream.wait(forRoom: forRoom, until: until) { return }
             try stop?.check()
-            if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time", isLate: true) }
+            if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time", isTimeout: true) }
         }
     }
 }

@@ -1,50 +1,47 @@
 import ArgumentParsing
 import Glibc
 
-/// Why an operation failed, in words for the operator: what happened, and what to do about it.
+/// An error for the operator: what happened, and what to do next.
 package struct Failure: Error, Equatable, Sendable {
     /// One or more sentences; the first begins in lower case or with a name.
     package var message: String
-    /// 1: the operation failed. 64: it was asked for wrongly.
+    /// 1 if the operation failed, 64 for a usage error.
     package var exitCode: Int32
-    /// The server closed the connection instead of answering.
+    /// The server closed the connection instead of replying.
     package var isClosed: Bool
-    /// The server has not answered in time; it may still.
-    package var isLate: Bool
+    /// The server did not reply in time, but may still reply.
+    package var isTimeout: Bool
 
-    package init(_ message: String, exitCode: Int32 = 1, isClosed: Bool = false, isLate: Bool = false) {
+    package init(_ message: String, exitCode: Int32 = 1, isClosed: Bool = false, isTimeout: Bool = false) {
         self.message = message
         self.exitCode = exitCode
         self.isClosed = isClosed
-        self.isLate = isLate
+        self.isTimeout = isTimeout
     }
 
-    /// The operation was asked for wrongly.
+    /// A usage error.
     package static func usage(_ message: String) -> Failure { Failure(message, exitCode: usageExitCode) }
 
     /// A system call failed.
     package static func system(_ what: String, _ code: Int32 = errno) -> Failure { Failure("\(what): \(errorText(code))") }
 }
 
-/// What `strerror` says of an error number.
+/// The `strerror` message for an error number.
 func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
 
-/// The terminal, or whatever stands in its place.
+/// Unbuffered standard output and standard error.
 package enum Console {
     /// Whether standard output is a terminal.
     package static let isTerminal = isatty(STDOUT_FILENO) == 1
-    /// Whether colours are welcome: on a terminal that has them, unless NO_COLOR (no-color.org) is set.
+    /// Colours are used on a capable terminal, unless NO_COLOR (no-color.org) is set.
     static let hasColours = isTerminal && getenv("NO_COLOR").map { $0.pointee == 0 } ?? true && terminal != "dumb"
-    /// Its kind, as TERM names it.
+    /// The terminal type from TERM.
     package static let terminal = getenv("TERM").map { String(cString: $0) } ?? "dumb"
 
-    /// Writes to standard output at once.
     package static func output(_ text: String) { write(Array(text.utf8), to: STDOUT_FILENO) }
 
-    /// Writes bytes to standard output at once.
     package static func output(_ bytes: [UInt8]) { write(bytes, to: STDOUT_FILENO) }
 
-    /// Writes to standard error at once.
     package static func error(_ text: String) { write(Array(text.utf8), to: STDERR_FILENO) }
 
     private static func write(_ bytes: [UInt8], to descriptor: Int32) {
@@ -52,13 +49,13 @@ package enum Console {
         while !rest.isEmpty {
             let written = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
             if written < 0 && errno == EINTR { continue }
-            // Nobody listens any more.
+            // The reader has gone away, for example because the pipe was closed.
             if written <= 0 { exit(1) }
             rest = rest.dropFirst(written)
         }
     }
 
-    /// Columns of the terminal; 80 where there is none.
+    /// The terminal's width; 80 without a terminal.
     package static var columns: Int {
         var size = winsize()
         if ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 { return Int(size.ws_col) }
@@ -66,7 +63,7 @@ package enum Console {
     }
 }
 
-/// The few colours that are used, as the codes of ECMA-48. Empty where colours are not welcome.
+/// Text styles, as ECMA-48 codes.
 package enum Colour: String {
     case red = "31"
     case green = "32"
@@ -74,11 +71,11 @@ package enum Colour: String {
     case bold = "1"
     case faint = "2"
 
-    /// `text` in this colour, on a terminal.
+    /// Applies the style, or returns `text` unchanged if colours are disabled.
     package func paint(_ text: String) -> String { Console.hasColours ? "\u{1B}[\(rawValue)m\(text)\u{1B}[0m" : text }
 }
 
-/// A server's text for one line of a terminal: control characters are shown, not obeyed.
+/// Escapes control characters, so that text from a server can't manipulate the terminal.
 package func printable(_ text: String) -> String {
     text.unicodeScalars.map { $0.value < 0x20 || (0x7F...0x9F).contains($0.value) ? $0.escaped(asASCII: true) : String($0) }
         .joined()

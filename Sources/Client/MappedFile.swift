@@ -1,10 +1,10 @@
 import Base
 import Glibc
 
-/// A file that is read where it lies, mapped into memory.
+/// A read-only memory-mapped file.
 package final class MappedFile {
     package let path: String
-    /// The bytes; valid as long as this object.
+    /// The content, valid while this object is alive.
     package let view: ByteView
     private let address: UnsafeMutableRawPointer?
 

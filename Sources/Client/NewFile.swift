@@ -1,7 +1,7 @@
 import Base
 import Glibc
 
-/// A file that appears under its name only when it is whole and on the disk: written under another name, synced, renamed.
+/// A file that appears only once it is complete and durable. It is written under a temporary name, fsynced and renamed.
 package final class NewFile {
     package let path: String
     private let temporaryPath: String
@@ -10,34 +10,34 @@ package final class NewFile {
     private var isFinished = false
     package private(set) var bytesWritten = 0
 
-    /// Begins a file.
+    /// Creates the temporary file.
     ///
-    /// - Parameter replaces: whether a file of this name may be there already.
+    /// - Parameter replaces: whether an existing file may be overwritten.
     package init(_ path: String, replaces: Bool) throws(Failure) {
         self.path = path
         self.replaces = replaces
         var status = stat()
         if stat(path, &status) == 0 {
             if status.st_mode & S_IFMT == S_IFDIR { throw Failure("'\(path)' is a directory, not a file") }
-            if !replaces { throw NewFile.isThere(path) }
+            if !replaces { throw NewFile.alreadyExists(path) }
         }
         temporaryPath = path + ".\(getpid()).tmp"
         descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { throw .system("can't write '\(temporaryPath)'") }
     }
 
-    private static func isThere(_ path: String) -> Failure { Failure("'\(path)' already exists; --replace overwrites it") }
+    private static func alreadyExists(_ path: String) -> Failure { Failure("'\(path)' already exists; --replace overwrites it") }
 
-    /// Gives the file its name.
+    /// Moves the file to its final name.
     private func publish() throws(Failure) {
         if !replaces {
-            // Fails where another file has got the name meanwhile.
+            // Unlike rename, link fails if another process has created the file in the meantime.
             if link(temporaryPath, path) == 0 {
                 unlink(temporaryPath)
                 return
             }
-            if errno == EEXIST || fileExists(path) { throw NewFile.isThere(path) }
-            // A file system without links.
+            if errno == EEXIST || fileExists(path) { throw NewFile.alreadyExists(path) }
+            // The file system has no hard links, so fall back to rename.
         }
         guard rename(temporaryPath, path) == 0 else { throw .system("can't rename '\(temporaryPath)' to '\(path)'") }
     }
@@ -66,20 +66,20 @@ package final class NewFile {
         if let problem { throw problem }
     }
 
-    /// Makes the file appear.
+    /// Fsyncs the file and gives it its final name.
     ///
-    /// - Parameter proof: looks at the file as the disk has it, before it gets its name. Where it throws, there is no file.
-    package func finish(_ proof: ((ByteView) throws(Failure) -> Void)? = nil) throws(Failure) {
+    /// - Parameter verify: checks the content read back from disk, before the rename. If it throws, the file is discarded.
+    package func finish(_ verify: ((ByteView) throws(Failure) -> Void)? = nil) throws(Failure) {
         guard fsync(descriptor) == 0 else { throw .system("can't sync '\(temporaryPath)'") }
-        if let proof {
+        if let verify {
             posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
             let written = try MappedFile(temporaryPath)
             guard written.view.count == bytesWritten else { throw Failure("'\(path)' has the wrong size after writing") }
-            try proof(written.view)
+            try verify(written.view)
         }
         try publish()
         isFinished = true
-        // The new name is safe only when the directory is.
+        // The new name is durable only after the directory is fsynced.
         let slash = path.lastIndex(of: "/")
         let directory = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let handle = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -89,5 +89,4 @@ package final class NewFile {
     }
 }
 
-/// Whether there is something of this name.
 package func fileExists(_ path: String) -> Bool { access(path, F_OK) == 0 }

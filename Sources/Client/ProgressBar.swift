@@ -1,7 +1,7 @@
 import Base
 import Glibc
 
-/// A line on the terminal that shows how far a long operation is. Nothing is written where standard error is no terminal.
+/// A progress line for a long operation, redrawn at most ten times per second. It is shown only if standard error is a terminal.
 package struct ProgressBar {
     private let title: String
     private let isShown: Bool
@@ -16,22 +16,22 @@ package struct ProgressBar {
         isShown = isWanted && isatty(STDERR_FILENO) == 1
     }
 
-    /// Shows that `done` of `total` is done, at most ten times a second.
+    /// Shows the fraction done and a key count.
     package mutating func show(_ done: Int, of total: Int, keys: Int) {
         if isDue() { draw(ProgressBar.line(title, done, of: total, keys: keys)) }
     }
 
-    /// Shows that `done` of `total` bytes are done, at most ten times a second.
+    /// Shows the bytes done.
     package mutating func show(bytes done: Int, of total: Int) {
         if isDue() { draw(ProgressBar.line(title, bytes: done, of: total)) }
     }
 
-    /// Shows how long something takes of which nobody knows how far it is, at most ten times a second.
+    /// Shows the elapsed time, for an operation whose progress is unknown.
     package mutating func show(elapsed: Nanoseconds) {
         if isDue() { draw("\(title)  \(fixed(Double(elapsed.rawValue) / 1e9, 1)) s") }
     }
 
-    /// Shows how far something is, in words, at most ten times a second.
+    /// Shows a status text.
     package mutating func show(words: String) {
         if isDue() { draw("\(title) \(words)") }
     }
@@ -49,7 +49,7 @@ package struct ProgressBar {
         Console.error("\r" + line + "\u{1B}[K")
     }
 
-    /// Takes the line away.
+    /// Erases the line.
     package mutating func clear() {
         if isDrawn { Console.error("\r\u{1B}[K") }
         isDrawn = false

@@ -2,13 +2,13 @@ import Base
 import CLinux
 import Glibc
 
-/// SIGINT, SIGTERM and SIGHUP, for commands that stay: blocked, and taken where there is time for them. One that is ignored from the start
-/// stays so: `nohup kvctl cluster up` outlives its terminal.
+/// Handles SIGINT, SIGTERM and SIGHUP for long-running commands, by blocking them and polling at safe points. A signal that was
+/// ignored at startup stays ignored, so `nohup kvctl cluster up` outlives its terminal.
 package struct StopSignals {
     private let numbers: [Int32]
     private var signals = sigset_t()
 
-    /// Blocks them for the rest of the process.
+    /// Blocks the signals for the rest of the process's life.
     package init() {
         numbers = [SIGINT, SIGTERM, SIGHUP].filter { coracle_ignores_signal($0) == 0 }
         sigemptyset(&signals)
@@ -16,17 +16,17 @@ package struct StopSignals {
         sigprocmask(SIG_BLOCK, &signals, nil)
     }
 
-    /// Whether one has come.
-    package var havePending: Bool {
+    /// Whether a signal has arrived.
+    package var isPending: Bool {
         var pending = sigset_t()
         sigpending(&pending)
         return numbers.contains { sigismember(&pending, $0) == 1 }
     }
 
-    /// Throws when one has come.
-    package func check() throws(Failure) { if havePending { throw .stopped } }
+    /// Throws if a signal has arrived.
+    package func check() throws(Failure) { if isPending { throw .stopped } }
 
-    /// Waits for one until `deadline`; whether one came.
+    /// Waits for a signal until `deadline`, and returns whether one arrived.
     package func wait(until deadline: Instant) -> Bool {
         while true {
             let left = (deadline - monotonicNow()).rawValue
@@ -39,6 +39,6 @@ package struct StopSignals {
 }
 
 extension Failure {
-    /// What was under way has ended because a signal came.
+    /// The operation was cancelled by a signal.
     package static let stopped = Failure("stopped by a signal")
 }

@@ -4,23 +4,22 @@ import Database
 import Glibc
 import RESP
 
-/// `kvctl export FILE.rdb`: writes the keys of a cluster to a file that redis-server loads.
+/// `kvctl export FILE.rdb`: writes a cluster's keys to a file that redis-server can load.
 ///
-/// Keys are read one after the other while clients go on writing: the file is not a picture of one moment. A key that is there
-/// throughout is in it, with a value that it had at some moment meanwhile.
+/// Keys are scanned while clients keep writing, so the file is not a point-in-time view. A key that exists throughout the export
+/// is included, with a value that it had at some time during the export.
 package enum ExportCommand {
-    /// Keys that a step of the walk asks for.
+    /// The COUNT of each SCAN.
     static let scanCount = 512
-    /// Bytes of the file that are gathered before they are written.
+    /// Bytes to buffer before writing to the file.
     static let writeBytes = 1 << 20
-    /// How long a reply may take.
-    static let patience = Nanoseconds.milliseconds(60_000)
+    static let replyTimeout = Nanoseconds.milliseconds(60_000)
 
-    /// Writes a file that names this version of the tool, and prints what is in it; returns the exit code.
+    /// Runs the export, prints a summary and returns the exit code. `version` is stored in the file's header.
     package static func run(_ request: TransferRequest, version: String) throws(Failure) -> Int32 {
         let isJSON = request.isJSON
         let connection = try request.connect()
-        // A signal ends it in order: what is half written goes.
+        // Handle signals, so that the partly written file is deleted.
         connection.stop = StopSignals()
         let started = monotonicNow()
         var time = timespec()
@@ -47,7 +46,7 @@ package enum ExportCommand {
     }
 }
 
-/// The walk of an export.
+/// The state of an export in progress.
 struct ExportRun {
     let connection: Connection
     let file: NewFile
@@ -56,14 +55,14 @@ struct ExportRun {
     private var keys = 0
     private var libraries = 0
     private var databases: [Int] = []
-    /// Hashes whose fields have deadlines, for which files of the version that is written have no place.
-    private var withoutDeadlines = 0
-    private var written = ExportProof()
+    /// Hashes whose field TTLs were dropped, because the exported RDB version can't store them.
+    private var withoutFieldTTLs = 0
+    private var written = ExportDigest()
     private let commands = ByteBuffer(capacity: 64 << 10)
-    /// Keys whose values are asked for at once; follows their size.
+    /// The number of keys per pipelined batch, adapted to the size of their values.
     private var batch = 16
 
-    /// Bytes of replies at once: with fewer the next batch is larger, with more it is smaller.
+    /// The target reply size per batch. The next batch grows below it and shrinks above it.
     private static let batchBytes = 1 << 20
 
     init(connection: Connection, file: NewFile, writer: RDBFileWriter, bar: ProgressBar) {
@@ -74,18 +73,18 @@ struct ExportRun {
     }
 
     private func ask(_ words: [String]) throws(Failure) -> Reply {
-        let reply = try connection.ask(words, deadline: monotonicNow() + ExportCommand.patience)
+        let reply = try connection.ask(words, deadline: monotonicNow() + ExportCommand.replyTimeout)
         if reply.isError { throw Failure("\(words[0]): \(reply.text ?? "error")") }
         return reply
     }
 
-    /// Writes the libraries of functions, which belong to no database. They stand before the keys.
+    /// Writes the function libraries. They belong to no database and precede the keys.
     mutating func exportLibraries() throws(Failure) {
-        let reply = try connection.ask(["FUNCTION", "DUMP"], deadline: monotonicNow() + ExportCommand.patience)
-        // A server from before there were functions.
+        let reply = try connection.ask(["FUNCTION", "DUMP"], deadline: monotonicNow() + ExportCommand.replyTimeout)
+        // The server predates functions.
         if reply.isError && reply.text?.hasPrefix("ERR unknown command") == true { return }
         guard case .bulk(let payload) = reply else { throw Failure("FUNCTION DUMP: \(reply.text ?? "not a payload")") }
-        let isWhole = payload.withView { payload in
+        let isValid = payload.withView { payload in
             guard let (body, _) = DumpPayload.open(payload) else { return false }
             let reader = RDBReader(body)
             return withExtendedLifetime(reader) {
@@ -98,12 +97,12 @@ struct ExportRun {
                 return true
             }
         }
-        if !isWhole { throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version") }
+        if !isValid { throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version") }
     }
 
-    /// Writes all keys of a database; false when there is none of this number.
+    /// Writes all keys of a database. Returns false if the database does not exist.
     mutating func export(_ database: Int) throws(Failure) -> Bool {
-        let selected = try connection.ask(["SELECT", "\(database)"], deadline: monotonicNow() + ExportCommand.patience)
+        let selected = try connection.ask(["SELECT", "\(database)"], deadline: monotonicNow() + ExportCommand.replyTimeout)
         if selected.isError { return false }
         guard case .integer(let total) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
         if total == 0 { return true }
@@ -127,7 +126,7 @@ struct ExportRun {
         return true
     }
 
-    /// Writes some keys.
+    /// Writes one batch of keys.
     private mutating func export(_ names: ArraySlice<Reply>, _ database: Int) throws(Failure) {
         try connection.stop?.check()
         let requests = CommandWriter(commands)
@@ -136,7 +135,7 @@ struct ExportRun {
             requests.command([Array("DUMP".utf8), name])
             requests.command([Array("PEXPIRETIME".utf8), name])
         }
-        let deadline = monotonicNow() + ExportCommand.patience
+        let deadline = monotonicNow() + ExportCommand.replyTimeout
         try connection.send(commands, deadline: deadline)
         var bytes = 0
         for name in names {
@@ -146,7 +145,7 @@ struct ExportRun {
             if let error = [value, expiry].first(where: { $0.isError }) {
                 throw Failure("can't read key '\(String(decoding: name, as: UTF8.self))': \(error.text ?? "error")")
             }
-            // Deleted or expired since the walk came by.
+            // The key was deleted or expired after SCAN returned it.
             guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { continue }
             bytes += payload.count
             try append(name, payload, deadline: time < 0 ? nil : time, database)
@@ -161,8 +160,8 @@ struct ExportRun {
                 problem = "its payload is damaged, or has an unknown version"
                 return
             }
-            if version == RDBFormat.versionWithFieldDeadlines, let value = ExportRun.withoutDeadlines(body) {
-                withoutDeadlines += 1
+            if version == RDBFormat.versionWithFieldDeadlines, let value = ExportRun.withoutFieldTTLs(body) {
+                withoutFieldTTLs += 1
                 name.withView { append($0, value.view, deadline, database) }
                 return
             }
@@ -185,8 +184,8 @@ struct ExportRun {
         written.add(name, type: UInt16(value[0]), value.dropFirst(1), deadline: deadline, database: database)
     }
 
-    /// A value as older versions of the format have it: the fields stay, their deadlines don't.
-    private static func withoutDeadlines(_ body: ByteView) -> ByteBuffer? {
+    /// Re-encodes a hash for older RDB versions, keeping the fields but dropping their TTLs.
+    private static func withoutFieldTTLs(_ body: ByteView) -> ByteBuffer? {
         let reader = RDBReader(body)
         return withExtendedLifetime(reader) {
             guard case .collection(let value)? = try? DumpPayload.value(reader, seed: 0, limits: CollectionLimits()) else {
@@ -198,13 +197,13 @@ struct ExportRun {
         }
     }
 
-    /// Makes the file appear, when it was read back and holds what was exported.
+    /// Reads the file back, and publishes it only if it contains what was exported.
     mutating func finish() throws(Failure) {
         let (file, written) = (file, written)
         try writer.finish { (view) throws(Failure) in try file.write(view) }
         try file.finish { (view) throws(Failure) in
             do throws(RDBFileError) {
-                if try ExportProof(reading: view) == written { return }
+                if try ExportDigest(reading: view) == written { return }
             } catch { throw Failure("'\(file.path)' failed verification: \(error.text)") }
             throw Failure("'\(file.path)' failed verification: its keys differ from the exported ones")
         }
@@ -214,15 +213,15 @@ struct ExportRun {
         "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
             + "RDB version \(RDBFormat.versionWritten)) in \(fixed(seconds, 1)) s\n"
             + (libraries == 0 ? "" : "the file includes \(libraries) function libraries\n")
-            + (withoutDeadlines == 0
-                ? "" : "\(withoutDeadlines) hashes had fields with a TTL; the fields were exported without their TTL\n")
+            + (withoutFieldTTLs == 0
+                ? "" : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL\n")
     }
 
     func json(_ seconds: Double) -> String {
         JSON.object([
             ("file", JSON.string(file.path)), ("version", "\(RDBFormat.versionWritten)"), ("keys", "\(keys)"),
             ("libraries", "\(libraries)"),
-            ("withoutFieldDeadlines", "\(withoutDeadlines)"),
+            ("withoutFieldDeadlines", "\(withoutFieldTTLs)"),
             ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),
             ("seconds", fixed(seconds, 3)),
         ]) + "\n"

@@ -4,21 +4,21 @@ import Database
 import Glibc
 import RESP
 
-/// `kvctl import FILE.rdb`: brings the keys of a Redis file into a cluster.
+/// `kvctl import FILE.rdb`: imports the keys of a Redis RDB file into a cluster.
 ///
-/// Two walks: the first looks at the whole file, so that a damaged one changes nothing; the second sends the keys with RESTORE.
+/// The first pass validates the whole file, so that a damaged file changes nothing. The second sends the keys with RESTORE.
 package enum ImportCommand {
-    /// Bytes of a value from which on it is made piece by piece: a larger RESTORE would hold up everybody else.
+    /// Larger values are rebuilt with many small commands, because one huge RESTORE would stall other clients.
     static let restoreBytesMax = 16 << 20
 
-    /// Databases of a cluster.
+    /// The number of databases in a cluster.
     static let databases = 16
 
-    /// Imports a file, and prints what came of it; returns the exit code.
+    /// Imports a file, prints a report and returns the exit code.
     package static func run(_ request: TransferRequest, skipsUnsupported: Bool) throws(Failure) -> Int32 {
         let file = try MappedFile(request.path)
         let started = monotonicNow()
-        var report = try survey(file, request.database)
+        var report = try scan(file, request.database)
         var run = ImportRun(
             file: file, connection: try request.connect(), replaces: request.replaces, chosen: request.database, report: report,
             bar: ProgressBar("importing", isWanted: !request.isJSON))
@@ -31,18 +31,18 @@ package enum ImportCommand {
         return report.exitCode(skipsUnsupported: skipsUnsupported)
     }
 
-    /// The first walk: counts what there is and what can't be taken.
-    static func survey(_ file: MappedFile, _ chosen: Int?) throws(Failure) -> ImportReport {
+    /// The first pass: validates the file and counts its keys and unsupported items.
+    static func scan(_ file: MappedFile, _ chosen: Int?) throws(Failure) -> ImportReport {
         var report = ImportReport(path: file.path)
         do throws(RDBFileError) {
-            try survey(file.view, chosen, &report)
+            try scan(file.view, chosen, &report)
         } catch {
             throw Failure("can't import '\(file.path)': \(error.text)")
         }
         return report
     }
 
-    private static func survey(_ view: ByteView, _ chosen: Int?, _ report: inout ImportReport) throws(RDBFileError) {
+    private static func scan(_ view: ByteView, _ chosen: Int?, _ report: inout ImportReport) throws(RDBFileError) {
         var reader = try RDBFileReader(view)
         report.version = reader.version
         while true {
@@ -53,7 +53,7 @@ package enum ImportCommand {
                 }
                 return
             case .auxiliary(let name, let value):
-                // KeyDB has the deadlines of fields behind a hash, as facts.
+                // KeyDB stores field TTLs as auxiliary fields after the hash.
                 if name.equals(ByteView("keydb-subexpire-key")) {
                     report.skip("deadlines of fields as KeyDB has them", label: "KeyDB field TTLs")
                 } else if !name.equals(ByteView("keydb-subexpire-when")) && !name.equals(ByteView("mvcc-tstamp")) {
@@ -63,7 +63,7 @@ package enum ImportCommand {
                 report.skip(
                     "libraries of functions as release candidates of Redis 7.0 have them",
                     label: "function libraries in the Redis 7.0 release candidate format")
-            // They belong to no database.
+            // Libraries belong to no database, so `--database` excludes them.
             case .function: if chosen == nil { report.libraries.count += 1 }
             case .moduleData(let name): report.skip("data of module \(name)")
             case .slotImport: report.skip("the rest of slots that were being moved", label: "unfinished slot migrations")
@@ -80,13 +80,13 @@ package enum ImportCommand {
         }
     }
 
-    /// Whether what stands behind a file's end is nothing, or the mark by which a server ends a transfer: 40 hexadecimal digits, which
-    /// `redis-cli --rdb` before version 7 left there.
+    /// Whether the bytes after the end of the RDB data are empty or a replication EOF marker. Before version 7, `redis-cli --rdb`
+    /// left this marker of 40 hexadecimal digits in the file.
     private static func isTransferMark(_ rest: ByteView) -> Bool {
         rest.isEmpty || rest.count == 40 && rest.array.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
     }
 
-    /// What a key is that can't be taken; nil where it can.
+    /// The report's name for an unsupported key; nil if the key can be imported.
     static func unsupported(_ key: RDBFileReader.Key) -> String? {
         if key.database >= databases { return "keys of database \(key.database) (a cluster has 0 to \(databases - 1))" }
         if key.type.valueType != nil { return nil }
@@ -101,22 +101,22 @@ package enum ImportCommand {
     }
 }
 
-/// The second walk of an import.
+/// The second pass of an import.
 struct ImportRun {
     /// Which command a reply belongs to.
     private enum Step {
-        /// The only command of a key, or its last one; with the value where it was sent as it is, to say what is wrong with it.
+        /// A key's only or last command. It carries the value if that was sent unchanged, to diagnose a rejection.
         case key([UInt8], RDBType, ByteView?)
-        /// One of several.
+        /// Any earlier command of a key that is rebuilt with several commands.
         case part([UInt8])
-        /// A library of functions.
+        /// A function library.
         case library
     }
 
-    /// What the replies said; shared with the pipeline, which hands them over.
+    /// The results so far. A class, because the pipeline's reply handler shares it.
     private final class Outcome {
         var report: ImportReport
-        /// The key whose parts are being refused, so that it counts once.
+        /// The key whose commands are failing, so that it is counted only once.
         var failedParts: [UInt8]?
 
         init(_ report: ImportReport) { self.report = report }
@@ -134,7 +134,7 @@ struct ImportRun {
                 if failedParts == key {
                     failedParts = nil
                 } else if let error {
-                    // The server says no more than that it is not sound.
+                    // The server's error has no details, so decode the value here to find the cause.
                     let problem = error.hasPrefix("ERR Bad data format") ? value.flatMap { Outcome.problem(type, $0) } : nil
                     key.withView { report.note(refusal: error, problem, key: $0) }
                 } else {
@@ -143,7 +143,7 @@ struct ImportRun {
             }
         }
 
-        /// What is wrong with a value.
+        /// Decodes a value and returns the error, if any.
         private static func problem(_ type: RDBType, _ value: ByteView) -> RDBError? {
             let reader = RDBReader(value)
             return withExtendedLifetime(reader) {
@@ -268,14 +268,14 @@ struct ImportRun {
         try pipeline.written(.key(key.name.array, key.type, key.isValueInFile ? key.value : nil))
     }
 
-    /// Makes a large value piece by piece. Not in one step for those who look on, which an import is not anyway.
+    /// Rebuilds a large value with many commands. Other clients can see it half built, but an import is not atomic anyway.
     private mutating func rebuild(_ key: RDBFileReader.Key) throws(Failure) {
         let name = key.name.array
         let writer = pipeline.writer
         if replaces {
             writer.command([Array("DEL".utf8), name])
             try pipeline.written(.part(name))
-        } else if try isThere(name) {
+        } else if try exists(name) {
             outcome.report.kept += 1
             return
         }
@@ -287,7 +287,7 @@ struct ImportRun {
             outcome.report.note(refusal: "its value can't be read", error, key: key.name)
             return
         }
-        // The reader owns the bytes of a string that had to be unfolded.
+        // The reader owns the bytes of a decompressed string.
         var failure: Failure?
         withExtendedLifetime(reader) {
             RDBRebuild.write(value, key: key.name, to: writer) {
@@ -304,7 +304,7 @@ struct ImportRun {
         try pipeline.written(.key(name, key.type, nil))
     }
 
-    private func isThere(_ name: [UInt8]) throws(Failure) -> Bool {
+    private func exists(_ name: [UInt8]) throws(Failure) -> Bool {
         try pipeline.drain()
         pipeline.writer.command([Array("EXISTS".utf8), name])
         let reply = try pipeline.ask()

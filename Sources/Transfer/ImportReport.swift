@@ -2,17 +2,17 @@ import Base
 import Client
 import Database
 
-/// What became of the libraries of functions in a file.
+/// The import results for a file's function libraries.
 struct ImportedLibraries {
-    /// In the file.
+    /// The number of libraries in the file.
     var count = 0
     private(set) var imported = 0
-    /// Were there already.
+    /// Libraries that already existed.
     private(set) var kept = 0
-    /// What the server said first when it refused one.
+    /// The first error from the server.
     private(set) var firstRefusal: String?
 
-    /// Notes the reply to one of them; nil: it was taken.
+    /// Counts the reply for one library; nil means success.
     mutating func note(_ error: String?) {
         if error == nil {
             imported += 1
@@ -30,7 +30,7 @@ struct ImportedLibraries {
         ])
     }
 
-    /// Nothing where the file has none.
+    /// Empty if the file has no libraries.
     var lines: [String] {
         if count == 0 { return [] }
         var lines = ["  \(imported) of \(count) function libraries were loaded"]
@@ -40,32 +40,32 @@ struct ImportedLibraries {
     }
 }
 
-/// What became of the keys of a file.
+/// The import results for a file.
 struct ImportReport {
     var path: String
     var version = 0
-    /// The facts in the file's head, as "redis-ver".
+    /// The file's auxiliary fields, such as "redis-ver".
     var facts: [(name: String, value: String)] = []
-    /// Keys in the file, of the chosen databases.
+    /// The number of keys in the selected databases.
     var keys = 0
     var databases: [Int] = []
     var imported = 0
-    /// Were there already.
+    /// Keys that already existed.
     var kept = 0
-    /// Had a deadline that has passed.
+    /// Keys that had already expired.
     var expired = 0
-    /// Collections without elements, which old servers sometimes left behind. They are no keys, and Redis leaves them out, too.
+    /// Empty collections, which old servers sometimes wrote. Redis skips them too.
     var empty = 0
-    /// The server said no.
+    /// Keys that the server rejected.
     var refused = 0
-    /// What it said first, and of which key.
+    /// The first rejected key and its error.
     var firstRefusal: (key: [UInt8], error: String)?
-    /// What can't be taken, by name, in order of appearance.
+    /// Unsupported items in order of appearance. `name` is a key in the JSON output and must not change; the text shows `label`.
     var unsupported: [(name: String, label: String, count: Int)] = []
     var libraries = ImportedLibraries()
     var seconds = 0.0
 
-    /// Counts something that can't be taken.
+    /// Counts an unsupported item.
     mutating func skip(_ name: String, label: String? = nil) {
         if let index = unsupported.firstIndex(where: { $0.name == name }) {
             unsupported[index].count += 1
@@ -74,7 +74,7 @@ struct ImportReport {
         }
     }
 
-    /// Notes the error that was the reply to a key, and what is wrong with its value where that is known.
+    /// Counts an error reply for a key. `problem` is the value's decoding error, if known.
     mutating func note(refusal error: String, _ problem: RDBError? = nil, key: ByteView) {
         if error.hasPrefix("BUSYKEY ") {
             kept += 1
@@ -87,7 +87,7 @@ struct ImportReport {
         }
     }
 
-    /// 0 when everything came over, as far as the operator asked for it.
+    /// 0 if everything that the operator asked for was imported.
     func exitCode(skipsUnsupported: Bool) -> Int32 {
         refused == 0 && kept == 0 && libraries.imported == libraries.count && (unsupported.isEmpty || skipsUnsupported) ? 0 : 1
     }

@@ -2,17 +2,17 @@ import Base
 import Client
 import Database
 
-/// What differs between the data of two states: keys that came, went, or hold something else. Counts of all, names of the first by name.
+/// The keys added, removed and changed between two states. It counts all of them and lists the first few by name.
 package struct KeyspaceDifference: Equatable, Sendable {
-    /// What a key held.
+    /// A summary of a key's value.
     package struct Value: Equatable, Sendable {
-        /// As TYPE names it.
+        /// As reported by TYPE.
         package var type: String
         /// Bytes of a string; elements, fields or members of a collection.
         package var size: Int
-        /// The count of changes of its cluster at which it last changed.
+        /// The cluster's change counter when the key was last modified.
         package var version: UInt64
-        /// In milliseconds since 1970.
+        /// The expiry time, in Unix milliseconds.
         package var deadline: Int64?
 
         package init(type: String, size: Int, version: UInt64, deadline: Int64? = nil) {
@@ -23,7 +23,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
         }
     }
 
-    /// A key that differs; nil where it is not there.
+    /// A key that differs. `before` or `after` is nil if the key does not exist on that side.
     package struct Key: Equatable, Sendable {
         package var database: Int
         package var name: [UInt8]
@@ -43,15 +43,15 @@ package struct KeyspaceDifference: Equatable, Sendable {
         }
     }
 
-    /// Keys of one kind.
+    /// The added, the removed or the changed keys.
     package struct Group: Equatable, Sendable {
         package private(set) var count = 0
-        /// The first by database and name, at most as many as are wanted.
+        /// The first keys, sorted by database and name, up to the limit.
         package private(set) var first: [Key] = []
 
         package init() {}
 
-        /// Counts a key, and keeps it when it is among the first `limit`. `key` is asked for only then.
+        /// Counts a key, and stores it if it sorts among the first `limit`.
         package mutating func add(_ key: Key, limit: Int) {
             count += 1
             if first.count == limit {
@@ -70,16 +70,16 @@ package struct KeyspaceDifference: Equatable, Sendable {
     package var added = Group()
     package var removed = Group()
     package var changed = Group()
-    /// Keys that are alike in both.
+    /// The number of keys that are identical in both states.
     package var equal = 0
 
     package init() {}
 
-    /// Compares two states, key by key; by digests of what the keys hold, not by versions, which other clusters count otherwise.
+    /// Compares two states key by key. It uses value digests, because versions are not comparable across clusters.
     ///
-    /// - Parameter limit: names that are kept of each kind.
+    /// - Parameter limit: the number of keys to list in each group.
     package init(from before: StateMachine, to after: StateMachine, limit: Int) {
-        // Any seed does, as long as it is the same for both.
+        // Any seed works, as long as both sides use the same one.
         let seed = before.seed
         for database in 0..<Execution.databases {
             before.forEachEntry(database) { old in
@@ -101,7 +101,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
         }
     }
 
-    /// Whether both hold the same.
+    /// Whether the states have the same data.
     package var isEmpty: Bool { added.count + removed.count + changed.count == 0 }
 
     private static func key(_ database: Int, _ old: StoredKey?, _ new: StoredKey?) -> Key {
@@ -119,9 +119,9 @@ package struct KeyspaceDifference: Equatable, Sendable {
 // MARK: text
 
 extension KeyspaceDifference {
-    /// Lines for people: the counts, then the first keys of each kind.
+    /// The counts, followed by the first keys of each group.
     ///
-    /// - Parameter comparesVersions: whether both are of one cluster, so that versions say something.
+    /// - Parameter comparesVersions: show key versions, which is meaningful only within one cluster.
     package func text(comparesVersions: Bool) -> String {
         func number(_ count: Int) -> String { grouped(Double(count)) }
         var text = "  \(counted(added.count, "key")) added, \(number(removed.count)) removed, "

@@ -2,7 +2,7 @@ import Base
 import Client
 import RESP
 
-/// Commands on their way to a server, in bounded number: replies are taken while later commands are sent.
+/// Pipelines commands to a server, with a bound on the commands and bytes in flight.
 final class Pipeline<Tag> {
     /// Where the next command is written; call `written` after each.
     let writer: CommandWriter
@@ -14,9 +14,9 @@ final class Pipeline<Tag> {
     private var countedBytes = 0
     private let handle: (Tag, Reply) -> Void
 
-    /// Bytes that are gathered before they are sent.
+    /// Bytes to buffer before sending.
     private static var sendBytes: Int { 64 << 10 }
-    /// Commands and bytes that may wait for replies.
+    /// Limits on the commands and bytes that await a reply.
     private static var commandsMax: Int { 1024 }
     private static var bytesMax: Int { 16 << 20 }
 
@@ -27,7 +27,7 @@ final class Pipeline<Tag> {
         writer = CommandWriter(pending)
     }
 
-    /// Counts the command that was just written, and sends and receives as the bounds demand.
+    /// Registers the command just written, then sends and receives as the limits require.
     func written(_ tag: Tag) throws(Failure) {
         let bytes = pending.count - countedBytes
         countedBytes = pending.count
@@ -39,17 +39,17 @@ final class Pipeline<Tag> {
         while waiting.count > Pipeline.commandsMax / 2 || waitingBytes > Pipeline.bytesMax / 2 { try receive() }
     }
 
-    /// Waits until everything is answered.
+    /// Waits for all outstanding replies.
     func drain() throws(Failure) {
         try send()
         while !waiting.isEmpty { try receive() }
     }
 
-    /// Sends the one command that was just written, with nothing else on its way, and returns its reply.
+    /// Sends the command just written and returns its reply. No other command may be in flight.
     func ask() throws(Failure) -> Reply {
         check(waiting.isEmpty, "the pipeline is drained before a single request")
         try send()
-        return try connection.reply(deadline: monotonicNow() + Pipeline.patience)
+        return try connection.reply(deadline: monotonicNow() + Pipeline.replyTimeout)
     }
 
     private func send() throws(Failure) {
@@ -58,12 +58,12 @@ final class Pipeline<Tag> {
     }
 
     private func receive() throws(Failure) {
-        let reply = try connection.reply(deadline: monotonicNow() + Pipeline.patience)
+        let reply = try connection.reply(deadline: monotonicNow() + Pipeline.replyTimeout)
         guard let (tag, bytes) = waiting.popFirst() else { throw Failure("\(connection.address) sent an unexpected reply") }
         waitingBytes -= bytes
         handle(tag, reply)
     }
 
-    /// How long a reply may take: longer than an election and the commit of the largest command.
-    private static var patience: Nanoseconds { .milliseconds(60_000) }
+    /// Long enough for an election plus the commit of the largest command.
+    private static var replyTimeout: Nanoseconds { .milliseconds(60_000) }
 }

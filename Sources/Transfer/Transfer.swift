@@ -1,16 +1,16 @@
-// Transfer: what kvctl does key by key.
+// Transfer: the kvctl operations that process every key.
 //
-// Owns the import and export of RDB files over a connection, and the comparison of two states. The format itself is `Database`'s.
-// It never reads a command line.
+// It imports and exports RDB files over a connection, and compares two states. The RDB format itself is in `Database`. It never
+// parses a command line.
 //
-// Start with `ImportCommand` and `ExportCommand`; `KeyspaceDifference` stands by itself.
+// Start with `ImportCommand` and `ExportCommand`. `KeyspaceDifference` is independent of them.
 
 import Client
 
-/// What an import or an export is asked for.
+/// The parameters of an import or export.
 package struct TransferRequest {
     let path: String
-    /// Nil for all, and the functions.
+    /// Nil selects all databases and the function libraries.
     let database: Int?
     let replaces: Bool
     let isJSON: Bool

@@ -1,4 +1,4 @@
-// kvctl: the operator's tool. All of it is in `Administration`, which is compiled while kvd is.
+// kvctl: the operator's tool. The code is in `Administration`, so that it compiles in parallel with kvd.
 
 import Administration
 import Glibc

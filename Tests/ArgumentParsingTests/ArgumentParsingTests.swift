@@ -64,13 +64,13 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
         }
     }
 
-    @Test func whatAGroupDeclaresItsSubcommandsAccept() throws {
+    @Test func subcommandsInheritGroupOptions() throws {
         for text in ["--server a:1 cluster up", "cluster up --server a:1", "cluster --server=a:1 up"] {
             #expect(try #require(run(text)).1[ifGiven: Self.server] == "a:1")
         }
     }
 
-    @Test func placesAndTheRestOfTheLine() throws {
+    @Test func positionalsAndTheRestOfTheLine() throws {
         let (_, values) = try #require(run("cluster kill 2 because"))
         #expect(values[Self.node] == 2 && values[ifGiven: Self.note] == "because")
         #expect(try #require(run("cluster kill -2")).1[Self.node] == -2)

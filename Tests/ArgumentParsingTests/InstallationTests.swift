@@ -42,12 +42,12 @@ import Testing
         ("secret hush # mine", "f:1: put a value with spaces"), ("secret \"hush", "f:1: expected a closing quote"),
         ("secret hush\0", "f:1: the line has control"), ("quiet 1", "f:1: 'quiet' expects 'on' or 'off'"),
     ])
-    func aMistakeHasItsLineAndNoQuotation(_ file: String, _ start: String) {
+    func errorsGiveTheLineButNeverQuoteIt(_ file: String, _ start: String) {
         let said = text(parse(file.utf8))
         #expect(said.hasPrefix(start) && !said.contains("hush"), "\(said)")
     }
 
-    @Test func anyBytesAreTakenOrRefused() {
+    @Test func arbitraryBytesAreAcceptedOrRejected() {
         let pieces = ["id", "secret", "quiet", " ", " ", "\n", "\r", "\"", "#", "=", "1", "on"].map { Array($0.utf8) }
         var state: UInt64 = 1
         func draw(_ bound: Int) -> Int {
@@ -73,8 +73,8 @@ import Testing
         ("", "go"), ("-s go g", "go"), ("go --s", "--speed"), ("--s", "--secret"), ("go --speed ", "slow quick"), ("-s ", ""),
         ("other ", ""), ("go -- --", ""), ("help ", "go"), ("--generate z", "zsh"),
     ])
-    func completionsKnowWhereTheyAre(_ line: String, _ expected: String) {
-        let go = ToolCommand("go", abstract: "Goes.", declares: [speed], unheard: [.refused(secret, "no")], action: 0)
+    func completionsDependOnThePosition(_ line: String, _ expected: String) {
+        let go = ToolCommand("go", abstract: "Goes.", declares: [speed], unusedOptions: [.rejected(secret, "no")], action: 0)
         let tool = ToolCommand("tool", abstract: "", declares: [secret], subcommands: [go]).installed(Installation())
         let said = text(
             tool.parse(["--complete"] + line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)))

@@ -25,7 +25,7 @@ import Client
         #expect(histogram.max == values.last && histogram.count == 20_000)
     }
 
-    @Test func aHistogramOfNothingAndOfHugeValues() {
+    @Test func histogramHandlesNoValuesAndHugeValues() {
         var histogram = LatencyHistogram()
         #expect(histogram.percentile(0.5) == 0 && histogram.mean == 0)
         histogram.record(.max)
@@ -34,7 +34,7 @@ import Client
         #expect(histogram.percentile(0) == 0)
     }
 
-    @Test func requestsOfALoadWithARateAreDueInGroups() {
+    @Test func fixedRateRequestsAreDueInGroups() {
         for rate in [1.0, 3, 999, 1000, 1001, 12_345, 1e6] {
             let start = Instant(nanoseconds: 5)
             let pace = Pace(requestsPerSecond: rate, start: start)
@@ -53,19 +53,19 @@ import Client
 
     @Test func mediansAndRatios() {
         #expect(median([]) == 0 && median([3]) == 3 && median([1, 9, 2]) == 2 && median([4, 1, 2, 3]) == 2.5)
-        func round(_ throughput: Double) -> RoundFigures {
-            RoundFigures(requestsPerSecond: throughput, p50: throughput, p99: 1, p999: 1, max: 1)
+        func round(_ throughput: Double) -> RoundStatistics {
+            RoundStatistics(requestsPerSecond: throughput, p50: throughput, p99: 1, p999: 1, max: 1)
         }
-        let ratio = RatioFigures([round(90), round(80), round(100)], over: [round(100), round(100), round(80)])
+        let ratio = ThroughputRatio([round(90), round(80), round(100)], over: [round(100), round(100), round(80)])
         #expect(ratio?.median == 0.9 && ratio?.min == 0.8 && ratio?.max == 1.25)
-        #expect(RatioFigures([], over: []) == nil)
-        #expect(RoundFigures.median([round(1), round(2), round(9)]) == round(2))
+        #expect(ThroughputRatio([], over: []) == nil)
+        #expect(RoundStatistics.median([round(1), round(2), round(9)]) == round(2))
     }
 
-    @Test func figuresAreFoundInInfo() {
+    @Test func infoFieldsAreParsed() {
         let text = "# CPU\r\nused_cpu_sys:1.5\r\nused_cpu_sys_children:9\r\nused_cpu_user:2\r\n"
-        #expect(BenchText.figure("used_cpu_sys", in: text) == 1.5 && BenchText.figure("used_cpu_user", in: text) == 2)
-        #expect(BenchText.figure("used_cpu", in: text) == nil)
+        #expect(BenchText.field("used_cpu_sys", in: text) == 1.5 && BenchText.field("used_cpu_user", in: text) == 2)
+        #expect(BenchText.field("used_cpu", in: text) == nil)
     }
 
     @Test func numbersAreGrouped() {

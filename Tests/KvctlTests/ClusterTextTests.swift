@@ -12,12 +12,12 @@ import Client
         ("localhost:1", "localhost:1"),
         ("[::1]:65535", "[::1]:65535"),
     ])
-    func addressesAreRead(_ text: String, _ expected: String) { #expect(Address(argument: text)?.description == expected) }
+    func addressesAreParsed(_ text: String, _ expected: String) { #expect(Address(argument: text)?.description == expected) }
 
     @Test(arguments: ["", "localhost", "a:0", "a:65536", "::1:5", "a:b", "a:", "0"])
-    func whatIsNoAddressIsRefused(_ text: String) { #expect(Address(argument: text) == nil) }
+    func invalidAddressesAreRejected(_ text: String) { #expect(Address(argument: text) == nil) }
 
-    @Test func severalServersAreReadToo() {
+    @Test func serverListsAreParsed() {
         #expect(ServerList(argument: "7001")?.description == "127.0.0.1:7001")
         #expect(ServerList(argument: "a:1,[::1]:2")?.description == "a:1,[::1]:2")
         for text in ["", ",", "a:1,", "a:1,,b:2", "a:1,b"] { #expect(ServerList(argument: text) == nil, "\(text)") }
@@ -27,7 +27,7 @@ import Client
 @Suite struct ClusterFileTests {
     private let id = ClusterID(high: 1, low: 2)
 
-    @Test func aNewClusterHasItsPortsInARow() throws {
+    @Test func newClusterUsesConsecutivePorts() throws {
         let file = try ClusterFile(.init(nodes: 2, clientPort: 7201, peerPort: 7251), clusterID: id)
         #expect(file.nodes.map { $0.client.description } == ["127.0.0.1:7201", "127.0.0.1:7202"])
         #expect(file.nodes.map { $0.peer.description } == ["127.0.0.1:7251", "127.0.0.1:7252"])
@@ -35,14 +35,14 @@ import Client
         #expect(try ClusterFile(.init(), clusterID: id).nodes.count == 3)
     }
 
-    @Test func portsThatOverlapOrEndAreRefused() {
+    @Test func overlappingOrOutOfRangePortsAreRejected() {
         #expect(throws: Failure.self) { try ClusterFile(.init(nodes: 3, clientPort: 7001, peerPort: 7003), clusterID: id) }
         #expect(throws: Failure.self) { try ClusterFile(.init(nodes: 3, clientPort: 7003, peerPort: 7001), clusterID: id) }
         #expect(throws: Failure.self) { try ClusterFile(.init(nodes: 9, clientPort: 65530), clusterID: id) }
         #expect(throws: Never.self) { try ClusterFile(.init(nodes: 3, clientPort: 7001, peerPort: 7004), clusterID: id) }
     }
 
-    @Test func aClusterGetsOtherPorts() throws {
+    @Test func clusterMovesToOtherPorts() throws {
         let old = try ClusterFile(.init(nodes: 3), clusterID: id)
         var file = old
         try file.move(to: .init(clientPort: 7001))
@@ -56,8 +56,8 @@ import Client
 }
 
 @Suite struct ClusterJSONTests {
-    /// As the first releases wrote it, and as this one does.
-    @Test func aClusterFileIsReadBack() throws {
+    /// Covers the format of the first releases and the current one.
+    @Test func clusterFileRoundTrips() throws {
         let old = """
             {
               "clusterID" : "00000000000000010000000000000002",
@@ -94,7 +94,7 @@ import Client
         ("\"a", "at the end of the file: expected '\"'"), ("\"\\x\"", "a valid escape"), ("\"\\ud800\"", "surrogate pair"),
         ("\"\n\"", "no control character"), (String(repeating: "[", count: 100), "at most 64 deep"),
     ])
-    func whatIsWrongIsSaid(_ text: String, _ expected: String) {
+    func parseErrorsNameTheProblem(_ text: String, _ expected: String) {
         let error = #expect(throws: Failure.self) { try ClusterFile(JSONValue(Array(text.utf8))) }
         #expect(error?.message.contains(expected) == true, "\(error?.message ?? "")")
     }
@@ -109,11 +109,11 @@ import Client
 }
 
 @Suite struct StatusTextTests {
-    private func node(_ id: Int, _ figures: [(String, Reply)]) throws -> NodeStatus {
+    private func node(_ id: Int, _ fields: [(String, Reply)]) throws -> NodeStatus {
         var node = NodeStatus(
             id: id, client: Address(port: UInt16(7000 + id)), peer: Address(port: UInt16(7100 + id)), process: 40 + Int32(id),
             state: .running)
-        try node.take(.map(figures.map { .init(.bulk(Array($0.0.utf8)), $0.1) }))
+        try node.take(.map(fields.map { .init(.bulk(Array($0.0.utf8)), $0.1) }))
         return node
     }
 
@@ -138,7 +138,7 @@ import Client
         return ClusterStatus([leader, old, gone])
     }
 
-    @Test func theLeaderOfTheHighestTermLeads() throws {
+    @Test func leaderWithTheHighestTermWins() throws {
         let status = try status()
         #expect(status.leader?.id == 1)
         #expect(status.lag(of: status.nodes[1]) == 40 && status.lag(of: status.nodes[2]) == nil)
@@ -170,14 +170,14 @@ import Client
                 """)
     }
 
-    @Test func aServerThatIsNoKvdIsRefused() {
+    @Test func nonKvdStatusRepliesAreRejected() {
         var node = NodeStatus(id: 1, client: Address(port: 1), peer: nil, process: nil, state: .running)
         #expect(throws: Failure.self) { try node.take(.error(Array("ERR unknown command".utf8))) }
         #expect(throws: Failure.self) { try node.take(.array([.integer(1)])) }
         #expect(throws: Failure.self) { try node.take(.integer(1)) }
     }
 
-    @Test func numbersForPeople() {
+    @Test func numbersAreFormatted() {
         #expect(byteSize(1023) == "1023 B" && byteSize(1536) == "1.5 KiB")
         #expect(fixed(1.005, 1) == "1.0" && fixed(0.05, 1) == "0.1" && fixed(-2.25, 1) == "-2.3" && fixed(3, 0) == "3")
         #expect(fixed(0.004, 2) == "0.00" && fixed(12.345, 2) == "12.35")
@@ -185,7 +185,7 @@ import Client
 }
 
 @Suite struct NodeProcessTests {
-    @Test func thisProcessRunsAndAnotherOfTheSameNumberDoesNot() throws {
+    @Test func reusedPidIsNotMistakenForTheProcess() throws {
         let own = try #require(NodeProcess(id: ProcessIDs.own))
         #expect(own.state == .running)
         #expect(NodeProcess(text: own.text) == own)
@@ -195,40 +195,40 @@ import Client
         #expect(!other.signal(0) && own.signal(0))
     }
 
-    /// Of a killed process the first thread may be gone while another one still waits for the disk: its ports are open until then.
     @Test(arguments: [
         ("S (kvd) S", 5, NodeProcess.State.running), ("kvd", 1, .running), ("kvd) Z (", 1, .running),
     ])
-    func aNameMayHoldAnything(_ name: String, threads: Int, state: NodeProcess.State) {
-        #expect(NodeProcess.Facts(stat: line(name, "R", threads: threads)) == .init(stat: line("kvd", "S", threads: 1)))
-        #expect(NodeProcess.Facts(stat: line(name, "R", threads: threads))?.state == state)
+    func processNameMayContainAnyCharacter(_ name: String, threads: Int, state: NodeProcess.State) {
+        #expect(NodeProcess.Stat(line: line(name, "R", threads: threads)) == .init(line: line("kvd", "S", threads: 1)))
+        #expect(NodeProcess.Stat(line: line(name, "R", threads: threads))?.state == state)
     }
 
-    @Test func aProcessIsGoneWithItsLastThread() {
-        #expect(NodeProcess.Facts(stat: line("kvd", "Z", threads: 5))?.state == .ending)
-        #expect(NodeProcess.Facts(stat: line("kvd", "Z", threads: 1))?.state == .stopped)
-        #expect(NodeProcess.Facts(stat: line("kvd", "X", threads: 1))?.state == .stopped)
-        #expect(NodeProcess.Facts(stat: line("kvd", "T", threads: 5))?.state == .paused)
-        #expect(NodeProcess.Facts(stat: "7 (kvd) S 1 2") == nil && NodeProcess.Facts(stat: "") == nil)
+    /// The main thread of a killed process may exit while another thread waits for the disk. The ports stay open until then.
+    @Test func processStopsOnlyWithItsLastThread() {
+        #expect(NodeProcess.Stat(line: line("kvd", "Z", threads: 5))?.state == .ending)
+        #expect(NodeProcess.Stat(line: line("kvd", "Z", threads: 1))?.state == .stopped)
+        #expect(NodeProcess.Stat(line: line("kvd", "X", threads: 1))?.state == .stopped)
+        #expect(NodeProcess.Stat(line: line("kvd", "T", threads: 5))?.state == .paused)
+        #expect(NodeProcess.Stat(line: "7 (kvd) S 1 2") == nil && NodeProcess.Stat(line: "") == nil)
     }
 
-    /// Right after `kill -9` the process is there and sleeps, as if nothing had been.
-    @Test func aKilledProcessIsEndingFromTheFirstMoment() {
-        #expect(NodeProcess.Facts(stat: line("kvd", "S", threads: 5, pending: 1 << 8))?.state == .ending)
-        #expect(NodeProcess.Facts(stat: line("kvd", "T", threads: 5, pending: 1 << 8))?.state == .ending)
-        #expect(NodeProcess.Facts(stat: line("kvd", "R", threads: 5, flags: 0x40_0004))?.state == .ending)
-        // SIGTERM may be waiting: a node takes it in its own time.
-        #expect(NodeProcess.Facts(stat: line("kvd", "S", threads: 5, pending: 1 << 14))?.state == .running)
+    /// Right after `kill -9`, the state letter still shows a sleeping process.
+    @Test func pendingSIGKILLCountsAsExiting() {
+        #expect(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 8))?.state == .ending)
+        #expect(NodeProcess.Stat(line: line("kvd", "T", threads: 5, pending: 1 << 8))?.state == .ending)
+        #expect(NodeProcess.Stat(line: line("kvd", "R", threads: 5, flags: 0x40_0004))?.state == .ending)
+        // A pending SIGTERM does not count, because the node handles it later.
+        #expect(NodeProcess.Stat(line: line("kvd", "S", threads: 5, pending: 1 << 14))?.state == .running)
     }
 
-    /// As /proc/ID/stat has it.
+    /// A line in the format of /proc/ID/stat.
     private func line(_ name: String, _ letter: String, threads: Int, flags: Int = 0x40_0000, pending: Int = 0) -> String {
         "7 (\(name)) \(letter) 1 7 7 0 -1 \(flags) 1978 0 0 0 3 1 0 0 20 0 \(threads) 0 2307252 0 0 18446744073709551615 "
             + "0 0 0 0 0 \(pending) 0 0 0"
     }
 
     @Test(arguments: ["", "12", "12 x", "1 5", "-4 5", "1 2 3"])
-    func whatIsNoProcessIsRefused(_ text: String) { #expect(NodeProcess(text: text) == nil) }
+    func invalidPidFilesAreRejected(_ text: String) { #expect(NodeProcess(text: text) == nil) }
 }
 
 private enum ProcessIDs {

@@ -5,22 +5,22 @@ import Testing
 
 import Administration
 
-/// Which of the options for all commands each command hears: said here for every command, and tried with the program itself.
+/// Lists the global options that each command accepts, and checks the list against the parser and the kvctl binary.
 @Suite struct OptionTests {
     struct Command: Sendable {
         var words: [String]
-        /// A command on the machine, or on files, must not pass over that another server was meant.
-        var hearsServer: Bool
-        var hearsJSON: Bool
+        /// A command on the local machine or on files must reject `--server` instead of ignoring it.
+        var acceptsServer: Bool
+        var acceptsJSON: Bool
 
         init(_ words: String, server: Bool, json: Bool) {
             self.words = words.split(separator: " ").map(String.init)
-            hearsServer = server
-            hearsJSON = json
+            acceptsServer = server
+            acceptsJSON = json
         }
     }
 
-    /// A command line of each, by name. DIR is a directory of the test's own.
+    /// A valid command line for each command. DIR is replaced with a temporary directory.
     static let commands: [String: Command] = [
         "cluster up": Command("cluster up --detach", server: false, json: true),
         "cluster status": Command("cluster status", server: true, json: true),
@@ -56,7 +56,7 @@ import Administration
         "log inspect": Command("log inspect DIR", server: false, json: true),
     ]
 
-    /// What the parser says to a command line; nil when it takes it.
+    /// The parser's error for a command line; nil if it is accepted.
     private func refusal(_ words: [String]) -> String? {
         switch Tool.command.parse(words) {
         case .run: nil
@@ -70,33 +70,34 @@ import Administration
     }
 
     @Test(arguments: OptionTests.commands.keys.sorted())
-    func anOptionIsHeardOrRefusedWithAReason(_ name: String) throws {
+    func globalOptionIsAcceptedOrRejectedWithAReason(_ name: String) throws {
         let command = try #require(OptionTests.commands[name])
         #expect(refusal(command.words) == nil)
-        for (option, isHeard) in [
-            (["--server", "h:1"], command.hearsServer), (["-s", "h:1"], command.hearsServer), (["--json"], command.hearsJSON),
+        for (option, isAccepted) in [
+            (["--server", "h:1"], command.acceptsServer), (["-s", "h:1"], command.acceptsServer),
+            (["--json"], command.acceptsJSON),
             (["--data", "d"], true), (["--raw"], true), (["--no-raw"], true), (["-3"], true),
         ] {
-            // Before the command, and behind its name.
+            // Before the command, and after its name.
             let depth = name.split(separator: " ").count
             for words in [option + command.words, command.words[..<depth] + option + command.words[depth...]] {
                 let said = refusal(Array(words))
                 let expected = "'kvctl \(name)' does not take '--\(option[0] == "--json" ? "json" : "server")': it "
-                #expect(isHeard ? said == nil : said?.hasPrefix(expected) == true, "\(words): \(said ?? "taken")")
+                #expect(isAccepted ? said == nil : said?.hasPrefix(expected) == true, "\(words): \(said ?? "taken")")
             }
         }
-        // Its help says the same.
+        // The help text must agree.
         guard case .message(let help) = Tool.command.parse(name.split(separator: " ").map(String.init) + ["--help"]) else {
             Issue.record("\(name) has no help")
             return
         }
-        #expect(help.contains("--server <host:port>") == command.hearsServer && help.contains("--json") == command.hearsJSON)
+        #expect(help.contains("--server <host:port>") == command.acceptsServer && help.contains("--json") == command.acceptsJSON)
         #expect(!help.contains("--resp3"))
     }
 
-    /// The program asks the server that was named and nobody of the local cluster, or does nothing at all.
+    /// With `--server`, kvctl either connects only to that server or fails without side effects.
     @Test(arguments: OptionTests.commands.keys.sorted())
-    func theServerThatIsNamedIsTheOneThatIsAsked(_ name: String) throws {
+    func serverOptionNeverFallsBackToTheLocalCluster(_ name: String) throws {
         let command = try #require(OptionTests.commands[name])
         let place = FileManager.default.temporaryDirectory.appending(path: "kvctl-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: true)
@@ -125,14 +126,14 @@ import Administration
         try process.run()
         ended.wait()
         // The listeners close at once, so nothing succeeds.
-        #expect(process.terminationStatus == (command.hearsServer ? 1 : 64))
-        #expect((named.stop() > 0) == command.hearsServer)
+        #expect(process.terminationStatus == (command.acceptsServer ? 1 : 64))
+        #expect((named.stop() > 0) == command.acceptsServer)
         #expect(local.stop() == 0)
         #expect(try FileManager.default.contentsOfDirectory(atPath: place).sorted() == before)
     }
 }
 
-/// Where the build's programs lie.
+/// Locates the binaries of this build.
 enum Program {
     static func path(_ name: String) throws -> String {
         var buffer = [CChar](repeating: 0, count: 4096)
@@ -141,7 +142,7 @@ enum Program {
         let places = [own] + CommandLine.arguments + [Bundle.main.executablePath ?? ""]
         let found = places.map { URL(filePath: $0).deletingLastPathComponent().appending(path: name).path }
             .first { FileManager.default.isExecutableFile(atPath: $0) }
-        return try #require(found, "\(name) lies beside the tests")
+        return try #require(found, "\(name) is built next to the tests")
     }
 }
 
@@ -180,7 +181,7 @@ private final class Listener: Sendable {
         }
     }
 
-    /// The number of connections that came.
+    /// The number of connections accepted.
     func stop() -> Int {
         shutdown(descriptor, Int32(SHUT_RDWR))
         ended.wait()

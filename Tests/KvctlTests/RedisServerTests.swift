@@ -4,7 +4,7 @@ import Testing
 
 import Client
 
-/// The program itself against a real redis-server; skipped, and said so, where none is installed.
+/// Runs the kvctl binary against a real redis-server. Skipped if none is installed.
 @Suite(.serialized, .enabled(if: RedisServer.isInstalled, "redis-server is not installed"))
 struct RedisServerTests {
     @Test func repliesArePrintedAndErrorsGiveAnExitCode() throws {
@@ -20,7 +20,7 @@ struct RedisServerTests {
         let wrong = try server.kvctl(["get", "l"])
         #expect(wrong.code == 1 && wrong.output.isEmpty && wrong.error.hasPrefix("WRONGTYPE"))
         #expect(try server.kvctl(["status"]).code == 1)
-        // The end of the connection is the answer here, and nowhere else.
+        // Only SHUTDOWN treats a closed connection as success.
         #expect(try server.kvctl(["shutdown", "nosave"]) == Outcome(code: 0, output: "", error: ""))
         #expect(try server.kvctl(["shutdown", "nosave"]).code == 1)
     }
@@ -50,14 +50,14 @@ struct RedisServerTests {
     }
 }
 
-/// What a program said and how it ended.
+/// The exit code and output of a process.
 private struct Outcome: Equatable {
     var code: Int32
     var output: String
     var error: String
 }
 
-/// A redis-server of its own, on a port that was free.
+/// A private redis-server on a free port.
 private final class RedisServer {
     static let path: String? = ["/usr/bin/redis-server", "/usr/local/bin/redis-server"].first {
         FileManager.default.isExecutableFile(atPath: $0)

@@ -35,13 +35,13 @@ import Client
         ),
     ]
 
-    @Test(arguments: samples.indices) func textsAreRedisClisTexts(_ index: Int) {
+    @Test(arguments: samples.indices) func outputMatchesRedisCli(_ index: Int) {
         let (reply, formatted, raw) = ReplyTextTests.samples[index]
         #expect(ReplyText.formatted(reply) == formatted)
         #expect(String(decoding: ReplyText.raw(reply), as: UTF8.self) == raw)
     }
 
-    @Test func textsForPeopleStayBare() {
+    @Test func humanReadableRepliesArePrintedRaw() {
         #expect(ReplyText.isText(["INFO", "server"]) && ReplyText.isText(["client", "LIST"]))
         #expect(!ReplyText.isText(["get", "info"]) && !ReplyText.isText(["client", "id"]))
     }

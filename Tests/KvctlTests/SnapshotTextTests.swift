@@ -6,31 +6,31 @@ import Administration
 import Client
 import Transfer
 
-@Suite struct SnapshotFactsTests {
+@Suite struct SnapshotInfoTests {
     private func map(_ fields: [(String, Reply)]) -> Reply {
         .array(fields.flatMap { [.bulk(Array($0.0.utf8)), $0.1] })
     }
     private func text(_ text: String) -> Reply { .bulk(Array(text.utf8)) }
 
-    @Test func aStatusIsRead() throws {
+    @Test func statusReplyIsParsed() throws {
         let part = map([("node", .integer(2)), ("strict", .integer(1))])
         let missing = map([("node", .integer(3)), ("reason", text("never heard of"))])
-        let facts = try #require(
-            SnapshotFacts(
+        let info = try #require(
+            SnapshotInfo(
                 map([
                     ("id", text("77")), ("state", text("partial")), ("strict", .integer(0)), ("part", text("stored")),
                     ("part-bytes", .integer(4096)), ("manifest-bytes", .integer(8192)), ("in-flight", .integer(5)),
                     ("parts", .array([part])), ("missing", .array([missing])), ("something-new", .null),
                 ])))
-        #expect(facts.id == "77" && facts.state == "partial" && !facts.isStrict && facts.part == "stored")
-        #expect(facts.partBytes == 4096 && facts.manifestBytes == 8192 && facts.inFlight == 5)
-        #expect(facts.parts == [2] && facts.missing == [.init(node: 3, reason: "never heard of")])
-        #expect(SnapshotFacts.text(facts.missing) == "node 3: never heard of")
+        #expect(info.id == "77" && info.state == "partial" && !info.isStrict && info.part == "stored")
+        #expect(info.partBytes == 4096 && info.manifestBytes == 8192 && info.inFlight == 5)
+        #expect(info.parts == [2] && info.missing == [.init(node: 3, reason: "never heard of")])
+        #expect(SnapshotInfo.text(info.missing) == "node 3: never heard of")
     }
 
-    @Test func whatIsNoStatusIsRefused() {
-        #expect(SnapshotFacts(.integer(1)) == nil && SnapshotFacts(.array([.integer(1)])) == nil)
-        #expect(SnapshotFacts(map([("id", text("1"))])) == nil)
+    @Test func invalidStatusRepliesAreRejected() {
+        #expect(SnapshotInfo(.integer(1)) == nil && SnapshotInfo(.array([.integer(1)])) == nil)
+        #expect(SnapshotInfo(map([("id", text("1"))])) == nil)
     }
 }
 
@@ -39,11 +39,11 @@ import Transfer
         .init(type: type, size: size, version: version, deadline: deadline)
     }
 
-    private func figures(_ node: Int, _ role: String, applied: UInt64, digest: String) -> SnapshotFigures {
-        SnapshotFigures(node: node, run: 1, role: role, term: 3, commit: applied, applied: applied, keys: 2, digest: digest)
+    private func summary(_ node: Int, _ role: String, applied: UInt64, digest: String) -> SnapshotNodeSummary {
+        SnapshotNodeSummary(node: node, run: 1, role: role, term: 3, commit: applied, applied: applied, keys: 2, digest: digest)
     }
 
-    private func side(_ path: String, _ cluster: String, _ milliseconds: Int64, _ nodes: [SnapshotFigures])
+    private func side(_ path: String, _ cluster: String, _ milliseconds: Int64, _ nodes: [SnapshotNodeSummary])
         -> SnapshotDifference.Side
     {
         SnapshotDifference.Side(
@@ -74,12 +74,12 @@ import Transfer
         #expect(none.count == 1 && none.first.isEmpty)
     }
 
-    @Test func theTextSaysWhatDiffers() {
+    @Test func textListsTheDifferences() {
         let difference = SnapshotDifference(
             before: side(
                 "old", "00", 1_795_273_445_000,
-                [figures(1, "leader", applied: 10, digest: "x"), figures(2, "follower", applied: 10, digest: "x")]),
-            after: side("new", "00", 1_795_273_446_250, [figures(1, "follower", applied: 20, digest: "y")]), data: data())
+                [summary(1, "leader", applied: 10, digest: "x"), summary(2, "follower", applied: 10, digest: "x")]),
+            after: side("new", "00", 1_795_273_446_250, [summary(1, "follower", applied: 20, digest: "y")]), data: data())
         #expect(
             difference.text == """
                 old: snapshot 5, 2026-11-21 15:04:05.000 UTC, complete, strict (point in time)
@@ -100,16 +100,16 @@ import Transfer
                 """)
     }
 
-    @Test func differentClustersAreSaidAndTheirVersionsLeftOut() {
+    @Test func keyVersionsAreOmittedAcrossClusters() {
         let difference = SnapshotDifference(
-            before: side("old", "00", 1, [figures(1, "leader", applied: 10, digest: "x")]),
-            after: side("new", "11", 2, [figures(1, "leader", applied: 10, digest: "x")]), data: data())
+            before: side("old", "00", 1, [summary(1, "leader", applied: 10, digest: "x")]),
+            after: side("new", "11", 2, [summary(1, "leader", applied: 10, digest: "x")]), data: data())
         #expect(difference.text.contains("different clusters: 00 and 11") && !difference.text.contains("version"))
         #expect(difference.json.contains("\"sameCluster\":false") && difference.json.contains("\"name\":\"a\""))
         #expect(difference.json.contains("\"deadline\":1795273445678"))
     }
 
-    @Test func momentsAsTexts() {
+    @Test func timesAreFormattedInUTC() {
         #expect(UTC.text(milliseconds: 0) == "1970-01-01 00:00:00.000" && UTC.text(milliseconds: -1) == "1969-12-31 23:59:59.999")
         #expect(UTC.name(milliseconds: 1_795_273_445_678) == "20261121T150405Z")
     }
@@ -128,35 +128,35 @@ import Transfer
             }, markers: markers, flights: flights, notes: ["Node 3 is missing: no answer."])
     }
 
-    /// Nothing is moved where the clocks agree with what was first.
-    @Test func placesAreByTheClocks() {
-        let places = picture([1_000_100, 1_000_000, nil], [marker(2, 1, 0), marker(1, 2, 230), marker(3, 1, 5)]).places()
-        #expect(places.records == [1: 100, 2: 0] && places.shifts.isEmpty && places.end == 230)
-        #expect(places.arrivals == [100, 230, nil])
+    /// No node is shifted if the clocks agree with causality.
+    @Test func layoutFollowsTheClocks() {
+        let layout = picture([1_000_100, 1_000_000, nil], [marker(2, 1, 0), marker(1, 2, 230), marker(3, 1, 5)]).layout()
+        #expect(layout.records == [1: 100, 2: 0] && layout.shifts.isEmpty && layout.end == 230)
+        #expect(layout.arrivals == [100, 230, nil])
     }
 
-    /// Node 2 recorded on node 1's marker, and its clock is behind: it is moved, and node 3, which recorded on node 2's, with it.
+    /// Node 2 recorded on node 1's marker, but its clock is slow. It is shifted, and so is node 3, which recorded on node 2's.
     @Test func aMarkerNeverArrivesBeforeItWasSent() {
         let picture = picture(
             [500, 100, 200],
             [marker(1, 2, 0), marker(2, 3, 0), marker(2, 1, 300), marker(3, 1, 310), marker(1, 3, 40), marker(3, 2, 60)])
-        let places = picture.places()
-        for (marker, arrival) in zip(picture.markers, places.arrivals) {
-            #expect(arrival ?? -1 >= places.records[marker.from] ?? .infinity, "\(marker)")
+        let layout = picture.layout()
+        for (marker, arrival) in zip(picture.markers, layout.arrivals) {
+            #expect(arrival ?? -1 >= layout.records[marker.from] ?? .infinity, "\(marker)")
         }
-        #expect(places.shifts == [2: 400, 3: 300])
-        #expect(picture.clockNotes(places).count == 2)
-        #expect(picture.clockNotes(places)[0].contains("node 2") && picture.clockNotes(places)[0].contains("400 µs"))
+        #expect(layout.shifts == [2: 400, 3: 300])
+        #expect(picture.clockNotes(layout).count == 2)
+        #expect(picture.clockNotes(layout)[0].contains("node 2") && picture.clockNotes(layout)[0].contains("400 µs"))
     }
 
-    @Test func olderPartsGiveAGuessAndSaySo() {
+    @Test func arrivalsAreEstimatedForOlderParts() {
         let picture = picture([0, 100], [marker(1, 2, nil), marker(2, 1, nil)])
-        let places = picture.places()
-        #expect(places.arrivals == [100, 125] && places.hasGuesses)
-        #expect(picture.clockNotes(places).contains { $0.contains("estimated") })
+        let layout = picture.layout()
+        #expect(layout.arrivals == [100, 125] && layout.hasEstimates)
+        #expect(picture.clockNotes(layout).contains { $0.contains("estimated") })
     }
 
-    @Test func thePictureHasEverythingAndNothingFromOutside() {
+    @Test func diagramIsCompleteAndSelfContained() {
         let many = SpaceTime.Flight(from: 1, to: 2, count: 12, bytes: 2048, frames: ["append", "heartbeat", "append"])
         let one = SpaceTime.Flight(from: 2, to: 1, count: 2, bytes: 10, frames: ["commands", "commands"])
         var drawn = picture([0, 100, nil], [marker(1, 2, 0), marker(2, 1, 250)], [many, one])
@@ -180,7 +180,7 @@ import Transfer
                 && svg.split(separator: "class=\"frames many\"").count == 2)
     }
 
-    @Test(arguments: [[], [nil], [7], [0, 0]] as [[Double?]]) func smallPicturesAreDrawn(_ records: [Double?]) {
+    @Test(arguments: [[], [nil], [7], [0, 0]] as [[Double?]]) func smallDiagramsAreDrawn(_ records: [Double?]) {
         let svg = picture(records, records.count == 2 ? [marker(1, 2, 0), marker(2, 1, 0)] : []).svg
         #expect(svg.hasSuffix("</svg>\n") && !svg.contains("nan") && !svg.contains("inf"))
     }
@@ -197,20 +197,20 @@ import Transfer
 
 @Suite struct ScheduleTests {
     @Test(arguments: [("30s", 30), ("15m", 900), ("1h", 3600), ("2d", 172_800), ("366d", 31_622_400)] as [(String, UInt64)])
-    func intervalsAreRead(_ text: String, _ seconds: UInt64) {
+    func intervalsAreParsed(_ text: String, _ seconds: UInt64) {
         #expect(Interval(argument: text)?.seconds == seconds && Interval(seconds: seconds).argumentText == text)
     }
 
     @Test(arguments: [
         "", "s", "0s", "-1s", "+1s", "1", "1.5h", "1w", "h1", "367d", "99999999999999999999d", "18446744073709551615d",
     ])
-    func whatIsNoIntervalIsRefused(_ text: String) { #expect(Interval(argument: text) == nil) }
+    func invalidIntervalsAreRejected(_ text: String) { #expect(Interval(argument: text) == nil) }
 
     @Test(arguments: [
         "20261121T150405Z-7529932049822516225", "20261121T150405Z-7-partial", "20261121T150405Z-7.removing",
         "20261121T150405Z-7-partial.removing",
         "20261121T150405Z.unfinished",
-    ]) func namesAreReadAsTheyAreWritten(_ text: String) { #expect(ShelfName(text)?.text == text) }
+    ]) func backupNamesRoundTrip(_ text: String) { #expect(BackupName(text)?.text == text) }
 
     @Test(arguments: [
         "", "notes", "20261121T150405Z", "20261121T150405Z-", "20261121T150405Z-0", "20261121T150405Z-07", "20261121T150405Z-x",
@@ -218,15 +218,17 @@ import Transfer
         "2026-11-21T15:04:05Z-7", "20261121T150405Z-7.old", "20261121T150405Z-7-partial-partial",
         "20261121T150405Z.unfinished.removing",
         "20261121T150405Z-18446744073709551616", "x20261121T150405Z-7",
-    ]) func otherNamesAreNobodysBusiness(_ text: String) { #expect(ShelfName(text).map { $0.text == text } ?? false == false) }
+    ]) func otherNamesAreNotBackups(_ text: String) { #expect(BackupName(text).map { $0.text == text } ?? false == false) }
 
     private func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
-        ShelfName.surplus(names.compactMap { ShelfName($0) }, keep: keep, newest: ShelfName(newest) ?? ShelfName(moment: "")).map(
+        BackupName.surplus(
+            names.compactMap { BackupName($0) }, keep: keep, newest: BackupName(newest) ?? BackupName(timestamp: "")
+        ).map(
             \.text)
     }
 
-    /// By number, not by what the clock said, and whole ones and partial ones by themselves.
-    @Test func theOldestGoOfEachKind() {
+    /// Retention orders by ID, not by timestamp, and counts complete and partial snapshots separately.
+    @Test func oldestBackupsOfEachKindAreDeleted() {
         let (a, b, c, d) = ("20260101T000000Z-5", "20260102T000000Z-6", "20250101T000000Z-7", "20260103T000000Z-8")
         let partial = ["20260101T000000Z-1-partial", "20260101T000000Z-2-partial"]
         let all = [d, b, "20260101T000000Z.unfinished", c, a, "20260101T000000Z-4.removing"] + partial
@@ -234,7 +236,7 @@ import Transfer
         #expect(surplus(all, keep: 1, newest: d) == [a, b, c])
         #expect(surplus(all, keep: 4, newest: d).isEmpty && surplus(all, keep: 9, newest: d).isEmpty)
         #expect(surplus(all, keep: 1, newest: partial[1]) == [partial[0]])
-        // What was just made never goes, whatever its number.
+        // The snapshot just taken is never deleted, whatever its ID.
         #expect(surplus(all, keep: 1, newest: a) == [b, c, d])
     }
 }

@@ -4,7 +4,7 @@ import Testing
 import Administration
 import Client
 
-/// What `kvctl top` makes of two looks at the counters.
+/// The rates that `kvctl top` computes from two samples of the counters.
 @Suite struct TopTests {
     private func view(_ later: String) -> TopView {
         let first = "run_id:a\r\nused_cpu_user:1.0\r\ncmdstat_set:calls=100,usec=900,failed_calls=0\r\n"
@@ -14,18 +14,18 @@ import Client
             now: [1: NodeCounters(info: later, at: Instant(nanoseconds: 2_000_000_000))])
     }
 
-    @Test func ratesAreThoseOfTheInterval() {
+    @Test func ratesCoverTheLastInterval() {
         let view = view("run_id:a\nused_cpu_user:2\ncmdstat_set:calls=300,usec=100900,failed_calls=4\ncmdstat_info:calls=9")
         #expect(view.lines.last?.text == "set      100    0.50 ms  2")
         #expect(view.json.contains(#""commandsPerSecond":100.00,"meanMicroseconds":500.00,"errorsPerSecond":2.00,"cores":0.50"#))
     }
 
     @Test(arguments: ["run_id:b\ncmdstat_set:calls=300", "run_id:a\ncmdstat_set:calls=3", "run_id:a\ncmdstat_set:calls=inf", ":"])
-    func countersThatBeganAnewGiveNoRate(_ info: String) {
+    func resetCountersGiveNoRate(_ info: String) {
         #expect(view(info).json.contains(#""commandsPerSecond":null"#))
     }
 
-    @Test func aServersTextDoesNotSteerTheTerminal() {
+    @Test func controlCharactersFromAServerAreEscaped() {
         let text = view("run_id:a\ncmdstat_set:calls=100\ncmdstat_\u{1B}[2J\u{9B}:calls=1e19").lines.map(\.text).joined()
         #expect(text.contains("[2J") && text.utf8.allSatisfy { (0x20..<0x7F).contains($0) })
     }

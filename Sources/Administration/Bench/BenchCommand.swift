@@ -4,13 +4,13 @@ import Client
 import Glibc
 import RESP
 
-/// `kvctl bench`: loads a server, or two in turn, and says how fast they were.
+/// `kvctl bench`: benchmarks one server, or two in alternating rounds, and reports throughput and latency.
 struct BenchCommand {
     /// A server under test.
     private struct Target {
         let name: String
         let addresses: [Address]
-        var rounds: [RoundFigures] = []
+        var rounds: [RoundStatistics] = []
         var title: String {
             (name.isEmpty ? "" : name + " ") + (addresses.first.map { "\($0)" } ?? "")
                 + (addresses.count > 1 ? " and \(addresses.count - 1) more" : "")
@@ -27,7 +27,6 @@ struct BenchCommand {
     private var overdue: UInt64 = 0
     private var firstError = ""
 
-    /// The command.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         var command = try BenchCommand(values)
         return try command.run()
@@ -48,7 +47,7 @@ struct BenchCommand {
         if let against { targets.append(Target(name: "B", addresses: [against])) }
     }
 
-    /// `--server`, or the local cluster's leader, or all nodes of either.
+    /// The addresses to load: `--server` or the local cluster's leader, or every running node with `--all-nodes`.
     private static func addresses(_ values: Values) throws(Failure) -> [Address] {
         if let server = values[ifGiven: Tool.server], !values[Tool.allNodes] { return [try server.chosen()] }
         let status = try ClusterStatus.chosen(values)
@@ -111,31 +110,31 @@ struct BenchCommand {
         var seeded = load
         seeded.seed = load.seed &+ UInt64(round)
         let generator = try LoadGenerator(seeded, to: target.addresses)
-        let before = processorTime(of: target)
+        let before = cpuTime(of: target)
         let result = try generator.run(until: end) { soFar in
-            let figures = RoundFigures(soFar)
+            let statistics = RoundStatistics(soFar)
             showProgress(
-                "round \(round)/\(rounds) \(target.title)  \(grouped(figures.requestsPerSecond)) /s  p99 \(fixed(figures.p99 / 1000, 2)) ms"
+                "round \(round)/\(rounds) \(target.title)  \(grouped(statistics.requestsPerSecond)) /s  p99 \(fixed(statistics.p99 / 1000, 2)) ms"
             )
         }
         clearProgress()
         note(result)
-        var figures = RoundFigures(result)
-        if let before, let after = processorTime(of: target), result.requests > 0 {
-            figures.serverTime = (after - before) / Double(result.requests)
+        var statistics = RoundStatistics(result)
+        if let before, let after = cpuTime(of: target), result.requests > 0 {
+            statistics.serverTime = (after - before) / Double(result.requests)
         }
-        targets[index].rounds.append(figures)
-        if !isJSON { Console.output(BenchText.row("round \(round)  \(target.title)", figures.cells)) }
+        targets[index].rounds.append(statistics)
+        if !isJSON { Console.output(BenchText.row("round \(round)  \(target.title)", statistics.cells)) }
     }
 
-    /// What INFO says the servers' processes have used of the processor so far, in microseconds; nil when one does not say.
-    private func processorTime(of target: Target) -> Double? {
+    /// The total CPU time of the target's servers from INFO, in microseconds. Nil if any server does not report it.
+    private func cpuTime(of target: Target) -> Double? {
         var total = 0.0
         for address in target.addresses {
             guard let connection = try? Connection(to: address),
                 let text = try? connection.ask(["INFO", "cpu"], deadline: monotonicNow() + .milliseconds(2000)).text
             else { return nil }
-            guard let user = BenchText.figure("used_cpu_user", in: text), let system = BenchText.figure("used_cpu_sys", in: text)
+            guard let user = BenchText.field("used_cpu_user", in: text), let system = BenchText.field("used_cpu_sys", in: text)
             else {
                 return nil
             }
@@ -163,12 +162,12 @@ struct BenchCommand {
             Console.output("\n")
             for target in targets {
                 Console.output(
-                    Colour.bold.paint(BenchText.row("median   \(target.title)", RoundFigures.median(target.rounds).cells)))
+                    Colour.bold.paint(BenchText.row("median   \(target.title)", RoundStatistics.median(target.rounds).cells)))
             }
         }
-        if targets.count == 2, let ratio = RatioFigures(targets[0].rounds, over: targets[1].rounds) {
-            let a = RoundFigures.median(targets[0].rounds)
-            let b = RoundFigures.median(targets[1].rounds)
+        if targets.count == 2, let ratio = ThroughputRatio(targets[0].rounds, over: targets[1].rounds) {
+            let a = RoundStatistics.median(targets[0].rounds)
+            let b = RoundStatistics.median(targets[1].rounds)
             Console.output(
                 Colour.bold.paint("A / B    throughput \(fixed(ratio.median, 3))")
                     + " (range \(fixed(ratio.min, 3)) to \(fixed(ratio.max, 3)))"
@@ -187,11 +186,11 @@ struct BenchCommand {
             JSON.object([
                 ("servers", "[" + target.addresses.map { JSON.string("\($0)") }.joined(separator: ",") + "]"),
                 ("rounds", "[" + target.rounds.map { $0.json }.joined(separator: ",") + "]"),
-                ("median", RoundFigures.median(target.rounds).json),
+                ("median", RoundStatistics.median(target.rounds).json),
             ])
         }
         fields.append(("targets", "[" + described.joined(separator: ",") + "]"))
-        if targets.count == 2, let ratio = RatioFigures(targets[0].rounds, over: targets[1].rounds) {
+        if targets.count == 2, let ratio = ThroughputRatio(targets[0].rounds, over: targets[1].rounds) {
             fields.append(
                 (
                     "ratio",

@@ -1,14 +1,14 @@
 import Client
 
-/// What one round says, in numbers to print and compare.
-package struct RoundFigures: Equatable, Sendable {
+/// Throughput and latency of one benchmark round.
+package struct RoundStatistics: Equatable, Sendable {
     package var requestsPerSecond: Double
-    /// Microseconds.
+    /// Latencies are in microseconds.
     package var p50: Double
     package var p99: Double
     package var p999: Double
     package var max: Double
-    /// Processor time that the loaded servers spent for one request, in microseconds; nil when they do not say.
+    /// Server CPU time per request, in microseconds. Nil if the servers do not report it.
     package var serverTime: Double?
 
     package init(requestsPerSecond: Double, p50: Double, p99: Double, p999: Double, max: Double, serverTime: Double? = nil) {
@@ -28,10 +28,10 @@ package struct RoundFigures: Equatable, Sendable {
             max: Double(result.latencies.max) / 1000)
     }
 
-    /// Figure by figure the median of several rounds.
-    package static func median(_ rounds: [RoundFigures]) -> RoundFigures {
+    /// The median of each field over several rounds.
+    package static func median(_ rounds: [RoundStatistics]) -> RoundStatistics {
         let serverTimes = rounds.compactMap { $0.serverTime }
-        return RoundFigures(
+        return RoundStatistics(
             requestsPerSecond: Administration.median(rounds.map { $0.requestsPerSecond }),
             p50: Administration.median(rounds.map { $0.p50 }),
             p99: Administration.median(rounds.map { $0.p99 }), p999: Administration.median(rounds.map { $0.p999 }),
@@ -55,7 +55,7 @@ package struct RoundFigures: Equatable, Sendable {
     }
 }
 
-/// The value in the middle, or the mean of the two in the middle; 0 of nothing.
+/// The median, or 0 for an empty list.
 package func median(_ values: [Double]) -> Double {
     let sorted = values.sorted()
     if sorted.isEmpty { return 0 }
@@ -63,16 +63,16 @@ package func median(_ values: [Double]) -> Double {
     return sorted.count % 2 == 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2
 }
 
-/// How A compares with B over rounds that were run in pairs.
-package struct RatioFigures: Equatable, Sendable {
-    /// Median over the pairs of A's throughput by B's.
+/// Compares server A with server B over paired rounds.
+package struct ThroughputRatio: Equatable, Sendable {
+    /// The median of A's throughput divided by B's.
     package var median: Double
-    /// Least and greatest over the pairs.
+    /// The lowest and highest ratio of any pair.
     package var min: Double
     package var max: Double
 
-    /// nil unless there is a pair.
-    package init?(_ a: [RoundFigures], over b: [RoundFigures]) {
+    /// Nil if there is no pair of rounds.
+    package init?(_ a: [RoundStatistics], over b: [RoundStatistics]) {
         let ratios = zip(a, b).filter { $1.requestsPerSecond > 0 }.map { $0.requestsPerSecond / $1.requestsPerSecond }
         guard let least = ratios.min(), let most = ratios.max() else { return nil }
         median = Administration.median(ratios)
@@ -81,7 +81,7 @@ package struct RatioFigures: Equatable, Sendable {
     }
 }
 
-/// How benchmarks are printed.
+/// Formats benchmark results.
 package enum BenchText {
     static let columns = ["requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "server us"]
 
@@ -92,8 +92,8 @@ package enum BenchText {
         return text + "\n"
     }
 
-    /// A figure of INFO's text ("name:value"); nil when it is not there.
-    package static func figure(_ name: String, in info: String) -> Double? {
+    /// The numeric value of a "name:value" field in an INFO reply, or nil if it is absent.
+    package static func field(_ name: String, in info: String) -> Double? {
         for line in info.split(whereSeparator: { $0.isNewline }) where line.hasPrefix(name + ":") {
             return Double(line.dropFirst(name.count + 1))
         }

@@ -5,21 +5,22 @@ import Glibc
 import Posix
 import Storage
 
-/// What a local cluster is: written when it is made to `cluster.json` in its data directory, and again when it gets other ports.
+/// The description of a local cluster, stored as `cluster.json` in its data directory.
 package struct ClusterFile: Equatable, Sendable {
     /// Version of this file's format.
     package var format = 1
-    /// 32 hexadecimal digits, drawn at random. Nodes of different clusters refuse to talk.
+    /// 32 random hexadecimal digits. Nodes with different cluster IDs reject each other.
     package var clusterID: String
-    /// Whether its nodes have had data: where they have none any more, it is lost, and the cluster is not begun anew.
+    /// Set once the nodes have stored data. If all node directories later vanish, `cluster up` reports data loss instead of
+    /// starting empty.
     package var hasData = false
-    /// The nodes, in order of id.
+    /// Sorted by ID.
     package var nodes: [Node]
-    /// Where node 1 answers HTTP; the others at the ports behind it. Nil: none does.
+    /// The HTTP port of node 1; the other nodes use the following ports. Nil disables HTTP.
     package var httpPort: Int?
     /// `kvd --log-level`.
     package var logLevel: String
-    /// More options for every `kvd`.
+    /// Extra options for every `kvd`.
     package var options: [String]
 
     /// One node.
@@ -34,7 +35,7 @@ package struct ClusterFile: Equatable, Sendable {
         package var directory: String
     }
 
-    /// What the operator asks for; nil where nothing was said.
+    /// The settings given on the command line; nil means not given.
     package struct Request: Equatable, Sendable {
         package var nodes: Int?
         package var clientPort: Int?
@@ -56,12 +57,12 @@ package struct ClusterFile: Equatable, Sendable {
         }
     }
 
-    /// The names of the options that shape a cluster, with the values of a new one.
+    /// The settings of a new cluster.
     package static let defaults = (nodes: 3, clientPort: 7001, peerPort: 7101, logLevel: "info")
 
-    /// A new cluster.
+    /// Describes a new cluster.
     ///
-    /// - Throws: a usage failure when the ports overlap or do not exist.
+    /// - Throws: a usage failure if the port ranges overlap or exceed 65535.
     package init(_ request: Request, clusterID: ClusterID) throws(Failure) {
         let count = request.nodes ?? ClusterFile.defaults.nodes
         let clientPort = request.clientPort ?? ClusterFile.defaults.clientPort
@@ -82,7 +83,7 @@ package struct ClusterFile: Equatable, Sendable {
     /// "nodes 1, 2 and 5".
     var nodeNames: String { MemberList(nodes.map { NodeID(UInt32($0.id)) }).description }
 
-    /// Where a node answers HTTP.
+    /// The node's HTTP address, if HTTP is enabled.
     package func http(of node: Node) -> Address? { httpPort.map { Address(port: UInt16(clamping: $0 + node.id - 1)) } }
 
     private static func requirePorts(_ count: Int, _ clientPort: Int, _ peerPort: Int) throws(Failure) {
@@ -96,9 +97,10 @@ package struct ClusterFile: Equatable, Sendable {
         }
     }
 
-    /// Gives the nodes the ports that are asked for, in a row as in a new cluster. Who a node is does not hang on its addresses.
+    /// Moves the nodes to the requested consecutive ports. This is safe because a node's identity does not depend on its
+    /// addresses.
     ///
-    /// - Throws: a usage failure when the ports overlap or do not exist.
+    /// - Throws: a usage failure if the port ranges overlap or exceed 65535.
     package mutating func move(to request: Request) throws(Failure) {
         guard let first = nodes.first else { return }
         httpPort = request.httpPort ?? httpPort
@@ -129,9 +131,9 @@ package struct ClusterFile: Equatable, Sendable {
         return .object(members)
     }
 
-    /// Reads the file's content. Names that it does not know are passed over.
+    /// Parses the file's content, ignoring unknown keys.
     ///
-    /// - Throws: what is missing or wrong.
+    /// - Throws: a failure that names the missing or invalid key.
     package init(_ json: JSONValue) throws(Failure) {
         func need<Value>(_ value: Value?, _ name: String) throws(Failure) -> Value {
             guard let value else { throw Failure("'\(name)' is missing or has the wrong type") }
@@ -141,7 +143,7 @@ package struct ClusterFile: Equatable, Sendable {
         guard format == 1 else { throw Failure("format \(format) is not supported by this kvctl") }
         clusterID = try need(json["clusterID"]?.string, "clusterID")
         logLevel = try need(json["logLevel"]?.string, "logLevel")
-        // Earlier releases did not note it.
+        // Files from earlier releases lack this key.
         hasData = json["hasData"] == .bool(true)
         httpPort = json["httpPort"]?.integer
         options = []
@@ -171,12 +173,12 @@ struct ClusterDirectory {
 
     private var filePath: String { path + "/cluster.json" }
 
-    /// `kvctl` for this cluster, as a shell takes it, for commands that are suggested.
+    /// The shell-quoted `kvctl` invocation for this cluster, used in suggested commands.
     var tool: String { path == Tool.dataDefault ? "kvctl" : "kvctl --data \(shellWord(path))" }
 
-    /// The cluster that is here.
+    /// Reads `cluster.json`.
     ///
-    /// - Throws: when there is none, or its file can't be read.
+    /// - Throws: if the file is missing or unreadable.
     func file() throws(Failure) -> ClusterFile {
         guard let file = try fileIfPresent() else {
             throw Failure(
@@ -186,7 +188,7 @@ struct ClusterDirectory {
         return file
     }
 
-    /// The cluster that is here, or nil when there is none.
+    /// Reads `cluster.json`, or returns nil if it does not exist.
     func fileIfPresent() throws(Failure) -> ClusterFile? {
         guard let bytes = try readFile(filePath) else { return nil }
         do throws(Failure) { return try ClusterFile(JSONValue(bytes)) } catch {
@@ -194,31 +196,30 @@ struct ClusterDirectory {
         }
     }
 
-    /// Makes the directory where it is missing, and writes the cluster's file, whole or not at all.
+    /// Writes `cluster.json` atomically, creating the directory if needed.
     func write(_ file: ClusterFile) throws(Failure) {
         try makeDirectory(path)
         try writeFile(filePath, Array(file.json.text.utf8))
-        // Durable before a node has anything: data without this file is nobody's.
+        // The file must be durable before any node stores data, because kvctl can't start the nodes without it.
         try syncDirectory(path)
     }
 
-    /// Forgets a cluster whose nodes never came to make anything of their own.
+    /// Deletes `cluster.json` if no node ever created its data directory.
     func removeIfEmpty(_ file: ClusterFile) {
         if file.nodes.contains(where: { !isAbsent(directory(of: $0)) }) { return }
         unlink(filePath)
     }
 
-    /// The data directory of a node, which is its own: what kvctl keeps of it stands beside it.
+    /// The node's data directory. Only the node writes there; kvctl keeps its log and pid files next to it.
     func directory(of node: ClusterFile.Node) -> String { path + "/" + node.directory }
-    /// Whether there is a node's data: its directory is made by the node, and is a node's once it has an identity.
+    /// Whether the node has data, which is the case once it has written its identity file.
     func hasData(_ node: ClusterFile.Node) -> Bool { !isAbsent(directory(of: node) + "/" + NodeIdentity.fileName.text) }
-    /// Where its output goes.
+    /// The file that receives the node's output.
     func logPath(of node: ClusterFile.Node) -> String { directory(of: node) + ".log" }
-    /// Where its process is noted.
+    /// The node's pid file.
     func processPath(of node: ClusterFile.Node) -> String { directory(of: node) + ".pid" }
 
-    /// Takes the lock that keeps two `kvctl` from starting nodes at the same time; it is held until the process ends or the
-    /// descriptor is closed.
+    /// Takes the lock that prevents two `kvctl` processes from starting nodes at once. Closing the descriptor releases it.
     func lock() throws(Failure) -> Int32 {
         let descriptor = open(path + "/cluster.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         if descriptor < 0 { throw .system("can't write to '\(path)'") }
@@ -230,14 +231,14 @@ struct ClusterDirectory {
     }
 }
 
-/// Makes a directory with its parents, durably.
+/// Creates a directory and its parents, durably.
 func makeDirectory(_ path: String) throws(Failure) {
     do throws(DiskFailure) { try Directories.make(path) } catch {
         throw .system("can't \(error.operation) the directory '\(path)'", error.code)
     }
 }
 
-/// Makes the names in a directory durable.
+/// Fsyncs a directory, which makes its entries durable.
 func syncDirectory(_ path: String) throws(Failure) {
     do throws(DiskFailure) { try Directories.sync(path) } catch {
         throw .system("can't sync the directory '\(path)'", error.code)
@@ -251,7 +252,7 @@ func directoryEntries(_ path: String) throws(Failure) -> [String] {
     }
 }
 
-/// Whether there is certainly nothing of this name. What can't be looked at may be there.
+/// True only if the path definitely does not exist. A path that can't be checked counts as present.
 func isAbsent(_ path: String) -> Bool {
     var status = stat()
     return lstat(path, &status) != 0 && (errno == ENOENT || errno == ENOTDIR)
@@ -266,17 +267,17 @@ func readFile(_ path: String) throws(Failure) -> [UInt8]? {
     }
     defer { close(descriptor) }
     var bytes: [UInt8] = []
-    var piece = [UInt8](repeating: 0, count: 64 << 10)
+    var chunk = [UInt8](repeating: 0, count: 64 << 10)
     while true {
-        let count = piece.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
+        let count = chunk.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
         if count < 0 && errno == EINTR { continue }
         if count < 0 { throw .system("can't read '\(path)'") }
         if count == 0 { return bytes }
-        bytes += piece[..<count]
+        bytes += chunk[..<count]
     }
 }
 
-/// Writes a file under another name and renames it, so that it is never seen half written.
+/// Writes a file atomically, through a temporary file and a rename.
 func writeFile(_ path: String, _ bytes: [UInt8]) throws(Failure) {
     let temporary = path + ".tmp"
     let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)

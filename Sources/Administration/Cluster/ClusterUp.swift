@@ -4,22 +4,21 @@ import CLinux
 import Client
 import Glibc
 
-/// `kvctl cluster up`: makes a cluster or starts it again, waits for a leader, and in the foreground stays until Ctrl-C.
+/// `kvctl cluster up`: creates or restarts a local cluster and waits for a leader. Without `--detach` it runs until Ctrl-C.
 struct ClusterUp {
     private let directory: ClusterDirectory
     private let cluster: ClusterFile
-    /// The cluster as its file says it, and is to say it.
-    private var noted: ClusterFile
+    /// What to store in `cluster.json`: `cluster` without the options that apply only to this start.
+    private var stored: ClusterFile
     private let isNew: Bool
     private var processes: [Int: NodeProcess] = [:]
-    /// Those that don't run yet.
+    /// The nodes that this command starts.
     private var starting: [ClusterFile.Node] = []
-    /// Nodes that have ended before the cluster was up, in order, each with what it said.
-    private var lost: [(node: Int, words: String)] = []
-    /// From when the first node starts.
+    /// Nodes that exited before the cluster was up, in order, with the end of their logs.
+    private var exited: [(node: Int, message: String)] = []
+    /// Set just before the first node starts.
     private var stop: StopSignals?
 
-    /// The command.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         var up = try ClusterUp(values)
         return try up.run(values)
@@ -40,32 +39,31 @@ struct ClusterUp {
                 )
             }
             try present.move(to: request)
-            noted = present
-            // These do not shape the cluster: they hold for this run.
+            stored = present
+            // These options apply only to this start and are not stored.
             present.logLevel = request.logLevel ?? present.logLevel
             present.options = request.options ?? present.options
             cluster = present
             isNew = false
         } else {
-            cluster = try ClusterFile(request, clusterID: try ClusterUp.drawClusterID())
-            noted = cluster
+            cluster = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
+            stored = cluster
             isNew = true
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
-                    "'\(directory.directory(of: node))' exists but cluster.json is missing: a restore was interrupted or the file was lost. "
+                    "'\(directory.directory(of: node))' exists but there is no cluster.json: a restore was interrupted or the file was lost. "
                         + "kvctl won't create a cluster over existing data. Put the file back (any earlier copy works), or pass another --data directory"
                 )
             }
         }
     }
 
-    /// A cluster id that nobody has.
-    static func drawClusterID() throws(Failure) -> ClusterID {
-        ClusterID(high: try drawNumber(), low: try drawNumber())
+    static func generateClusterID() throws(Failure) -> ClusterID {
+        ClusterID(high: try randomNumber(), low: try randomNumber())
     }
 
-    /// A random number.
-    static func drawNumber() throws(Failure) -> UInt64 {
+    /// A number from the kernel's random source.
+    static func randomNumber() throws(Failure) -> UInt64 {
         var word: UInt64 = 0
         let count = withUnsafeMutableBytes(of: &word) { getrandom($0.baseAddress, $0.count, 0) }
         if count != 8 { throw .system("can't generate a random number") }
@@ -83,7 +81,7 @@ struct ClusterUp {
         }
         for (node, process) in running { processes[node.id] = process }
         starting = cluster.nodes.filter { processes[$0.id] == nil }
-        if running.isEmpty && noted.hasData && !cluster.nodes.contains(where: { directory.hasData($0) }) {
+        if running.isEmpty && stored.hasData && !cluster.nodes.contains(where: { directory.hasData($0) }) {
             throw Failure(
                 "the cluster in '\(directory.path)' had data, but all its node directories are missing or empty, so it would start "
                     + "with no data. Put the directories back, or restore a snapshot into a new directory. To start from scratch, remove '\(directory.path)' first"
@@ -92,7 +90,7 @@ struct ClusterUp {
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
         try makeDirectory(directory.path)
         let lock = try directory.lock()
-        if try directory.fileIfPresent() != noted { try directory.write(noted) }
+        if try directory.fileIfPresent() != stored { try directory.write(stored) }
         stop = StopSignals()
         do throws(Failure) {
             for node in starting { processes[node.id] = try directory.start(node, in: cluster, server: server) }
@@ -105,28 +103,28 @@ struct ClusterUp {
                 stopStarted()
                 return 1
             }
-            if !noted.hasData {
-                noted.hasData = true
-                try directory.write(noted)
+            if !stored.hasData {
+                stored.hasData = true
+                try directory.write(stored)
             }
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + hints(status, values))
-            for (node, words) in lost {
+            for (node, message) in exited {
                 Console.error(
-                    Colour.red.paint("node \(node) failed to start; the other nodes continue without it. ") + words
+                    Colour.red.paint("node \(node) failed to start; the other nodes continue without it. ") + message
                         + "\nAfter fixing the problem, run: \(directory.tool) cluster start \(node)\n")
             }
         } catch {
-            // What was started here is not left behind half up.
+            // Don't leave a half-started cluster behind.
             stopStarted()
             if isNew { directory.removeIfEmpty(cluster) }
             throw error
         }
-        return values[Tool.detach] ? 0 : attend()
+        return values[Tool.detach] ? 0 : supervise()
     }
 
-    /// Checks that nobody listens where nodes are to listen.
+    /// Checks that the nodes' ports are free.
     ///
-    /// - Parameter advice: what to do, given the option that is about the port.
+    /// - Parameter advice: returns the hint for the error message, given the option that sets the port.
     static func requireFreePorts(of nodes: [ClusterFile.Node], _ advice: (String) -> String) throws(Failure) {
         for node in nodes {
             try ClusterDirectory.requireFree(
@@ -136,7 +134,7 @@ struct ClusterUp {
     }
 
     private func hints(_ status: ClusterStatus, _ values: Values) -> String {
-        // `swift run` is the way to call it until it is installed.
+        // A binary under .build is not installed, so suggest `swift run`.
         let isBuilt = CommandLine.arguments.first.map { $0.contains("/.build/") || $0.hasPrefix(".build/") } ?? false
         var tool = isBuilt ? "swift run -c release kvctl" : "kvctl"
         if values[Tool.data] != Tool.dataDefault { tool += " --data \(shellWord(values[Tool.data]))" }
@@ -160,8 +158,9 @@ struct ClusterUp {
         return values[Tool.detach] ? text : text + "Ctrl-C stops the cluster. Its data is kept in '\(values[Tool.data])'.\n"
     }
 
-    /// Waits until a node leads and all that live know it; nil when a stop signal came first. A minority that can't run is no reason to stop
-    /// the others; in a new cluster it is, for that begins with all of its nodes.
+    /// Waits until there is a leader that all running nodes know. Returns nil if a stop signal arrives first.
+    ///
+    /// An existing cluster tolerates a minority of nodes that fail to start. A new cluster needs all of them.
     private mutating func waitForLeader(seconds: Int) throws(Failure) -> ClusterStatus? {
         let deadline = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
         while true {
@@ -171,35 +170,36 @@ struct ClusterUp {
                 var code: Int32 = 0
                 if waitpid(process.id, &code, WNOHANG) == process.id {
                     processes[node.id] = nil
-                    let words = directory.lastWords(of: node, lines: lost.isEmpty ? 5 : 1)
-                    lost.append((node.id, "node \(node.id) \(ProcessEnding(status: code).text); \(words)"))
+                    let message = directory.logTail(of: node, lines: exited.isEmpty ? 5 : 1)
+                    exited.append((node.id, "node \(node.id) \(ProcessExit(status: code).text); \(message)"))
                 }
             }
-            if !lost.isEmpty && (isNew || !isMajority(processes.count)) {
-                throw Failure(lost.map(\.words).joined(separator: "\n"))
+            if !exited.isEmpty && (isNew || !isMajority(processes.count)) {
+                throw Failure(exited.map(\.message).joined(separator: "\n"))
             }
-            let status = ClusterStatus.gather(directory, cluster, timeout: .milliseconds(300))
-            // Whether they have a leader can't be seen, and is no reason to stop them.
+            let status = ClusterStatus.query(directory, cluster, timeout: .milliseconds(300))
+            // Without access we can't see whether there is a leader, but that is no reason to stop the nodes.
             let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
             if let first = advice.first, advice.count >= processes.count {
                 Console.error("the nodes are running but denied access to their status. \(first)\n")
                 return status
             }
-            let isLate = deadline < monotonicNow()
+            let isPastDeadline = deadline < monotonicNow()
             if let leader = status.leader, (leader.number("commit-index") ?? 0) > 0 {
                 let following = status.nodes.count { $0.number("leader") == Int64(leader.id) }
-                if following == processes.count || isLate && isMajority(following) { return status }
+                if following == processes.count || isPastDeadline && isMajority(following) { return status }
             }
-            if isLate {
+            if isPastDeadline {
                 throw Failure(
-                    "no leader was elected within \(seconds) s\n" + StatusText.table(status) + ClusterUp.rescue(status)
-                        + (lost.isEmpty ? directory.lastWords(of: cluster.nodes[0]) : lost.map(\.words).joined(separator: "\n")))
+                    "no leader was elected within \(seconds) s\n" + StatusText.table(status) + ClusterUp.dataLossAdvice(status)
+                        + (exited.isEmpty
+                            ? directory.logTail(of: cluster.nodes[0]) : exited.map(\.message).joined(separator: "\n")))
             }
         }
     }
 
-    /// What is to be done when most nodes have lost their state: waiting does not help.
-    private static func rescue(_ status: ClusterStatus) -> String {
+    /// Advice for when most nodes have lost data, because waiting longer won't elect a leader.
+    private static func dataLossAdvice(_ status: ClusterStatus) -> String {
         let returning = status.nodes.count { $0.text("standing") == "returning" }
         if returning <= status.nodes.count / 2 { return "" }
         return
@@ -211,8 +211,8 @@ struct ClusterUp {
 
     private func takesStopSignal(within time: Nanoseconds) -> Bool { stop?.wait(until: monotonicNow() + time) == true }
 
-    /// The foreground: reports what happens to the nodes until it is told to stop them.
-    private mutating func attend() -> Int32 {
+    /// Foreground mode: reports nodes that exit or restart, until a stop signal arrives.
+    private mutating func supervise() -> Int32 {
         while true {
             if takesStopSignal(within: .milliseconds(200)) {
                 Console.output("\nstopping…\n")
@@ -220,11 +220,11 @@ struct ClusterUp {
                 return 0
             }
             var status: Int32 = 0
-            var endings: [pid_t: ProcessEnding] = [:]
+            var endings: [pid_t: ProcessExit] = [:]
             while true {
                 let id = waitpid(-1, &status, WNOHANG)
                 if id <= 0 { break }
-                endings[id] = ProcessEnding(status: status)
+                endings[id] = ProcessExit(status: status)
             }
             for node in cluster.nodes { report(node, endings) }
             if processes.isEmpty {
@@ -234,8 +234,8 @@ struct ClusterUp {
         }
     }
 
-    /// Says what changed about a node since the last look.
-    private mutating func report(_ node: ClusterFile.Node, _ endings: [pid_t: ProcessEnding]) {
+    /// Reports whether a node exited or restarted since the last check.
+    private mutating func report(_ node: ClusterFile.Node, _ endings: [pid_t: ProcessExit]) {
         if let process = processes[node.id], process.state == .stopped {
             processes[node.id] = nil
             let how = endings[process.id]?.text ?? "exited"

@@ -1,16 +1,16 @@
 import Base
 import Client
 
-/// A value of JSON (RFC 8259), for the one file that kvctl keeps in this form.
+/// A JSON value (RFC 8259), used for `cluster.json`.
 package enum JSONValue: Equatable, Sendable {
     case null
     case bool(Bool)
     case integer(Int)
-    /// A number with a fraction or an exponent, or one that is too large.
+    /// A number with a fraction or an exponent, or one too large for `Int`.
     case number(Double)
     case string(String)
     case array([JSONValue])
-    /// Names in the order of the text.
+    /// Members keep their order in the text.
     case object([Member])
 
     /// A name and its value.
@@ -23,7 +23,7 @@ package enum JSONValue: Equatable, Sendable {
         }
     }
 
-    /// The value of a name of an object; of one that is there twice the last counts.
+    /// An object's value for a name. If the name is duplicated, the last value wins.
     package subscript(name: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }
         return members.last { $0.name == name }?.value
@@ -33,15 +33,15 @@ package enum JSONValue: Equatable, Sendable {
     package var integer: Int? { if case .integer(let value) = self { value } else { nil } }
     package var array: [JSONValue]? { if case .array(let values) = self { values } else { nil } }
 
-    /// Reads a text.
+    /// Parses a JSON document.
     ///
-    /// - Throws: what is wrong with it, and where.
+    /// - Throws: a failure with the position and the expected token.
     package init(_ bytes: [UInt8]) throws(Failure) {
         var reader = JSONReader(bytes)
-        self = try reader.whole()
+        self = try reader.document()
     }
 
-    /// In lines, for people too.
+    /// The value, pretty-printed.
     package var text: String { text(indent: "") + "\n" }
 
     private func text(indent: String) -> String {
@@ -62,26 +62,26 @@ package enum JSONValue: Equatable, Sendable {
     }
 }
 
-/// Reads one text.
+/// A recursive-descent JSON parser.
 private struct JSONReader {
     private let bytes: [UInt8]
     private var position = 0
-    /// Lists in lists.
+    /// The maximum nesting depth.
     private static let depthMax = 64
 
     init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    mutating func whole() throws(Failure) -> JSONValue {
+    mutating func document() throws(Failure) -> JSONValue {
         let value = try value(depth: 0)
-        if next() != nil { throw wrong("the end of the file") }
+        if next() != nil { throw syntaxError("the end of the file") }
         return value
     }
 
-    private func wrong(_ expected: String) -> Failure {
+    private func syntaxError(_ expected: String) -> Failure {
         Failure("\(position < bytes.count ? "at byte \(position)" : "at the end of the file"): expected \(expected)")
     }
 
-    /// The next byte that is no white space.
+    /// Skips whitespace and returns the next byte without consuming it.
     private mutating func next() -> UInt8? {
         while position < bytes.count, [0x20, 0x0A, 0x0D, 0x09].contains(bytes[position]) { position += 1 }
         return position < bytes.count ? bytes[position] : nil
@@ -94,7 +94,7 @@ private struct JSONReader {
     }
 
     private mutating func value(depth: Int) throws(Failure) -> JSONValue {
-        if depth > JSONReader.depthMax { throw wrong("nesting at most \(JSONReader.depthMax) deep") }
+        if depth > JSONReader.depthMax { throw syntaxError("nesting at most \(JSONReader.depthMax) deep") }
         switch next() {
         case UInt8(ascii: "{"): return .object(try members(depth: depth))
         case UInt8(ascii: "["):
@@ -102,7 +102,7 @@ private struct JSONReader {
             var values: [JSONValue] = []
             if take("]") { return .array(values) }
             repeat { values.append(try value(depth: depth + 1)) } while take(",")
-            if !take("]") { throw wrong("',' or ']'") }
+            if !take("]") { throw syntaxError("',' or ']'") }
             return .array(values)
         case UInt8(ascii: "\""): return .string(try string())
         default: return try word()
@@ -114,12 +114,12 @@ private struct JSONReader {
         var members: [JSONValue.Member] = []
         if take("}") { return members }
         repeat {
-            if next() != UInt8(ascii: "\"") { throw wrong("a name in quotes") }
+            if next() != UInt8(ascii: "\"") { throw syntaxError("a name in quotes") }
             let name = try string()
-            if !take(":") { throw wrong("':'") }
+            if !take(":") { throw syntaxError("':'") }
             members.append(.init(name, try value(depth: depth + 1)))
         } while take(",")
-        if !take("}") { throw wrong("',' or '}'") }
+        if !take("}") { throw syntaxError("',' or '}'") }
         return members
     }
 
@@ -135,14 +135,14 @@ private struct JSONReader {
             case "false": .bool(false)
             default: number(text)
             }
-        guard let found else { throw wrong("a value") }
+        guard let found else { throw syntaxError("a value") }
         position = end
         return found
     }
 
     private func number(_ text: String) -> JSONValue? {
         let digits = text.hasPrefix("-") ? text.dropFirst() : text[...]
-        // What Swift reads beyond JSON: "+1", "0x1", "inf", "01", "1.", ".5".
+        // Reject forms that Swift parses but JSON forbids: "+1", "0x1", "inf", "01", "1.", ".5".
         let isPlain = digits.utf8.allSatisfy { $0 >= 0x30 && $0 <= 0x39 || [0x2E, 0x65, 0x45, 0x2B, 0x2D].contains($0) }
         let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
         guard isPlain, let first = digits.first, first.isNumber,
@@ -162,19 +162,19 @@ private struct JSONReader {
         var text: [UInt8] = []
         while position < bytes.count {
             let byte = bytes[position]
-            if byte < 0x20 { throw wrong("no control character in a string") }
+            if byte < 0x20 { throw syntaxError("no control character in a string") }
             position += 1
             if byte == UInt8(ascii: "\"") {
-                guard let string = String(validating: text, as: UTF8.self) else { throw wrong("a valid UTF-8 string") }
+                guard let string = String(validating: text, as: UTF8.self) else { throw syntaxError("a valid UTF-8 string") }
                 return string
             }
             if byte == UInt8(ascii: "\\") { try escape(&text) } else { text.append(byte) }
         }
-        throw wrong("'\"'")
+        throw syntaxError("'\"'")
     }
 
     private mutating func escape(_ text: inout [UInt8]) throws(Failure) {
-        guard position < bytes.count else { throw wrong("an escape") }
+        guard position < bytes.count else { throw syntaxError("an escape") }
         let byte = bytes[position]
         position += 1
         switch byte {
@@ -186,18 +186,18 @@ private struct JSONReader {
         case UInt8(ascii: "t"): text.append(0x09)
         case UInt8(ascii: "u"):
             var code = UInt32(try unit())
-            // Characters beyond the first plane are two units.
+            // A character outside the Basic Multilingual Plane is a surrogate pair.
             if code >> 10 == 0x36, position + 1 < bytes.count, bytes[position] == UInt8(ascii: "\\"),
                 bytes[position + 1] == UInt8(ascii: "u")
             {
                 position += 2
                 let second = UInt32(try unit())
-                guard second >> 10 == 0x37 else { throw wrong("a low surrogate") }
+                guard second >> 10 == 0x37 else { throw syntaxError("a low surrogate") }
                 code = 0x10000 + (code & 0x3FF) << 10 + (second & 0x3FF)
             }
-            guard let scalar = Unicode.Scalar(code) else { throw wrong("a complete surrogate pair") }
+            guard let scalar = Unicode.Scalar(code) else { throw syntaxError("a complete surrogate pair") }
             text += Array(String(Character(scalar)).utf8)
-        default: throw wrong("a valid escape")
+        default: throw syntaxError("a valid escape")
         }
     }
 
@@ -206,7 +206,7 @@ private struct JSONReader {
         let digits = bytes[position...].prefix(4)
         guard digits.count == 4, digits.allSatisfy({ isLetterOrDigit($0) }),
             let unit = UInt16(String(decoding: digits, as: UTF8.self), radix: 16)
-        else { throw wrong("four hexadecimal digits") }
+        else { throw syntaxError("four hexadecimal digits") }
         position += 4
         return unit
     }

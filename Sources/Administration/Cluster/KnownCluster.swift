@@ -3,19 +3,19 @@ import Base
 import Client
 import Storage
 
-/// Clusters that are not on this machine alone: any node says where the others take clients, as far as it has links with them.
+/// Discovers a remote cluster. Any node reports the client addresses of the peers it is connected to.
 extension ClusterFile {
-    /// The cluster that is meant: that of the server in `--server`, or the one in `--data`.
+    /// The cluster of `--server` if given, otherwise the local cluster in `--data`.
     static func chosen(_ values: Values) throws(Failure) -> ClusterFile {
         guard let server = values[ifGiven: Tool.server] else { return try ClusterDirectory(values[Tool.data]).file() }
         return try ClusterFile(of: try server.status())
     }
 
-    /// What the operator named it by, for messages.
+    /// How the operator specified the cluster, for messages.
     static func place(_ values: Values) -> String { values[ifGiven: Tool.server].map { "\($0)" } ?? values[Tool.data] }
 
-    /// The cluster as it is now: nodes may have come since, or have moved. Those that are away stay in it.
-    func renewed() -> ClusterFile {
+    /// Rediscovers the cluster, because nodes may have joined or moved. Unreachable nodes are kept.
+    func rediscovered() -> ClusterFile {
         for node in nodes {
             guard let status = try? NodeStatus(of: node.client), var now = try? ClusterFile(of: status),
                 now.clusterID == clusterID
@@ -27,7 +27,7 @@ extension ClusterFile {
         return self
     }
 
-    /// The cluster of a node that has answered.
+    /// Discovers the cluster through a node that has responded.
     private init(of node: NodeStatus) throws(Failure) {
         guard let clusterID = node.text("cluster-id").flatMap({ ClusterID(text: $0) }) else {
             throw Failure("\(node.client) did not report its cluster ID")
@@ -48,7 +48,7 @@ extension ClusterFile {
             let address = Address(host: String(host), port: port)
             nodes.append(Node(id: id, client: address, peer: address, directory: ""))
         }
-        // Releases without KV.MEMBER have INFO alone; a user for backups may have KV.MEMBER LIST alone.
+        // Try INFO first, because old releases lack KV.MEMBER. A backup user may be allowed only KV.MEMBER LIST.
         if reply.isError {
             guard let members = ClusterMember.known(to: node.client) else {
                 throw Failure("\(node.client) did not list the other nodes: \(reply.text ?? "error")")
@@ -62,7 +62,7 @@ extension ClusterFile {
 }
 
 extension ClusterStatus {
-    /// Asks the nodes of a cluster wherever they are.
+    /// Queries every node over the network, without looking at local processes.
     init(asking cluster: ClusterFile, timeout: Nanoseconds = .milliseconds(1000)) {
         self.init(
             cluster.nodes.map { node in

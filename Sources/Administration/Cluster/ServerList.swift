@@ -1,9 +1,9 @@
 import ArgumentParsing
 import Client
 
-/// A server, or several of one cluster, of which some may be down: "10.0.0.1:7001,10.0.0.2:7001".
+/// The value of `--server`: one or more nodes of a cluster, some of which may be down ("10.0.0.1:7001,10.0.0.2:7001").
 package struct ServerList: ArgumentValue, CustomStringConvertible {
-    /// One at least.
+    /// Never empty.
     let addresses: [Address]
 
     package init?(argument: String) {
@@ -16,7 +16,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
     package var argumentText: String { description }
     package var description: String { addresses.map { "\($0)" }.joined(separator: ",") }
 
-    /// The one to ask: the first that answers, where there are several.
+    /// The only address, or the first of several that responds.
     func chosen() throws(Failure) -> Address {
         if addresses.count == 1 { return addresses[0] }
         var reasons: [String] = []
@@ -29,7 +29,7 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
         throw Failure("none of the servers responded: \(reasons.joined(separator: "; "))")
     }
 
-    /// What a cluster's server says of itself.
+    /// The status of the chosen server.
     func status() throws(Failure) -> NodeStatus {
         let address = try chosen()
         do throws(Failure) { return try NodeStatus(of: address) } catch {

@@ -6,7 +6,7 @@ import Glibc
 
 /// `kvctl cluster …`: a cluster of `kvd` processes on this machine.
 enum ClusterCommands {
-    /// How long a node may take to end when asked to.
+    /// How long a node may take to exit after SIGTERM.
     static let stopTimeout = Nanoseconds.milliseconds(10_000)
 
     /// The node that `<node>` names.
@@ -18,7 +18,7 @@ enum ClusterCommands {
         return node
     }
 
-    /// `down`: asks every node to end, waits, and ends by force what does not.
+    /// `down`: stops every node, with SIGKILL if it does not exit in time.
     static func down(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         let cluster = try directory.file()
@@ -30,7 +30,7 @@ enum ClusterCommands {
         return stop(directory, running) ? 0 : 1
     }
 
-    /// `stop N`: the same for one node.
+    /// `stop N`: like `down`, for one node.
     static func stopOne(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         let node = try node(values, try directory.file())
@@ -38,20 +38,20 @@ enum ClusterCommands {
         return stop(directory, [node]) ? 0 : 1
     }
 
-    /// Sends SIGTERM to nodes and waits for them; says what became of each. True when all ended by themselves.
+    /// Sends SIGTERM to the nodes, waits, and reports how each exited. Returns true if all exited cleanly.
     static func stop(_ directory: ClusterDirectory, _ nodes: [ClusterFile.Node]) -> Bool {
         var left: [(node: ClusterFile.Node, process: NodeProcess)] = []
         for node in nodes {
             guard let process = directory.process(of: node) else { continue }
             process.signal(SIGTERM)
-            // A paused process gets the signal only when it goes on.
+            // A paused process handles the signal only after it resumes.
             if process.state == .paused { process.signal(SIGCONT) }
             left.append((node, process))
         }
         let deadline = monotonicNow() + stopTimeout
         var allGood = true
         while !left.isEmpty {
-            // Ended children stay until someone asks for their status.
+            // Reap exited children, which otherwise stay zombies.
             var status: Int32 = 0
             var codes: [pid_t: Int32] = [:]
             while true {
@@ -62,7 +62,7 @@ enum ClusterCommands {
             let late = !(monotonicNow() < deadline)
             left = left.filter { node, process in
                 if process.state == .stopped {
-                    let ending = codes[process.id].map { ProcessEnding(status: $0) }
+                    let ending = codes[process.id].map { ProcessExit(status: $0) }
                     if let ending, !ending.isGood { allGood = false }
                     Console.output(
                         "node \(node.id) (pid \(process.id)) \(ending.map { $0.isGood ? "stopped" : $0.text } ?? "stopped")\n")
@@ -82,12 +82,12 @@ enum ClusterCommands {
         return allGood
     }
 
-    /// `kill N`: SIGKILL, the way a crash looks.
+    /// `kill N`: simulates a crash with SIGKILL.
     static func kill(_ values: Values) throws(Failure) -> Int32 {
         try signal(values, SIGKILL, "killed") { $0 == .stopped }
     }
 
-    /// `pause N`: SIGSTOP, the way a machine that hangs looks.
+    /// `pause N`: simulates a hung machine with SIGSTOP.
     static func pause(_ values: Values) throws(Failure) -> Int32 {
         try signal(values, SIGSTOP, "paused") { $0 != .running }
     }
@@ -118,7 +118,7 @@ enum ClusterCommands {
         return 0
     }
 
-    /// `start N`: starts a node again and waits until it answers.
+    /// `start N`: restarts a node and waits until it responds.
     static func start(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         let cluster = try directory.file()
@@ -139,11 +139,11 @@ enum ClusterCommands {
             if status.state == .running { break }
             var code: Int32 = 0
             if waitpid(process.id, &code, WNOHANG) == process.id {
-                throw Failure("node \(node.id) \(ProcessEnding(status: code).text); \(directory.lastWords(of: node))")
+                throw Failure("node \(node.id) \(ProcessExit(status: code).text); \(directory.logTail(of: node))")
             }
             if deadline < monotonicNow() {
                 throw Failure(
-                    "node \(node.id) (pid \(process.id)) is running but not responding yet; \(directory.lastWords(of: node))")
+                    "node \(node.id) (pid \(process.id)) is running but not responding yet; \(directory.logTail(of: node))")
             }
             poll(nil, 0, 20)
         }
@@ -152,8 +152,8 @@ enum ClusterCommands {
     }
 }
 
-/// How a process ended, from its wait status.
-struct ProcessEnding: Equatable {
+/// How a process exited, decoded from its wait status.
+struct ProcessExit: Equatable {
     let isGood: Bool
     let text: String
 

@@ -3,9 +3,9 @@ import Base
 import Client
 import Storage
 
-/// `kvctl log inspect DIR`: the records and commands of a stopped node's log, and whether a start would accept it.
+/// `kvctl log inspect DIR`: prints a stopped node's write-ahead log and checks whether the node could start from it.
 enum LogCommand {
-    /// What was counted on the way.
+    /// Totals for the summary line.
     private struct Counts {
         var frames = 0
         var records = 0
@@ -23,7 +23,7 @@ enum LogCommand {
         let isTable = !isJSON && !values[Tool.commandsOnly]
         var listing = LogListing(values)
         var counts = Counts()
-        // Lines are gathered: a log has millions.
+        // Buffer the output, because a log can have millions of lines.
         var pending = isTable ? Colour.faint.paint(LogText.heading) : ""
         let refusal: StorageError?
         do {

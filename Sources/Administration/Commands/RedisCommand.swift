@@ -6,9 +6,9 @@ import Database
 import Glibc
 import RESP
 
-/// `kvctl <any Redis command>`: one command, one reply, in the words of redis-cli.
+/// `kvctl <any Redis command>`: sends one command and prints the reply as redis-cli does.
 enum RedisCommand {
-    /// Sends the words and prints the reply; an error reply goes to standard error and gives exit code 1.
+    /// An error reply goes to standard error and gives exit code 1.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let words = values[Tool.line]
         if let option = misplacedOption(words) {
@@ -18,12 +18,12 @@ enum RedisCommand {
         }
         let connection: Connection
         do throws(Failure) { connection = try Servers.connect(values) } catch {
-            // A typing error is the nearer reason.
+            // If the command is unknown too, a typo is the more useful explanation.
             let (isKnown, hint) = RedisCommand.look(up: words[0])
             if isKnown { throw error }
             throw .usage("'\(words[0])' is not a kvctl or Redis command\(hint)")
         }
-        // JSON has maps, and so has only this version of the protocol.
+        // JSON output needs maps, which only RESP3 has.
         if values[Tool.three] || values[Tool.json] {
             let greeting = try connection.ask(["HELLO", "3"])
             if greeting.isError { throw Failure(greeting.text ?? "HELLO 3 failed") }
@@ -41,9 +41,9 @@ enum RedisCommand {
             try connection.send(words)
             first = try RedisCommand.reply(on: connection)
         } catch {
-            // A server that ends has nobody left to answer: the end is the answer.
+            // SHUTDOWN has no reply: the closed connection means success.
             guard error.isClosed, words[0].lowercased() == "shutdown" else { throw error }
-            Servers.waitForEnd(of: connection.address, values)
+            Servers.waitForExit(of: connection.address, values)
             return 0
         }
         show(first, style)
@@ -51,15 +51,15 @@ enum RedisCommand {
             let hint = RedisCommand.look(up: words[0]).hint
             if !hint.isEmpty { Console.error("kvctl has no such command either\(hint)\n") }
         }
-        // After these the server goes on talking by itself, until the operator has seen enough.
+        // These commands stream replies until the operator interrupts kvctl.
         if ["subscribe", "psubscribe", "ssubscribe", "monitor"].contains(words[0].lowercased()) && !first.isError {
             while true { show(try connection.reply(), style) }
         }
         return first.isError ? 1 : 0
     }
 
-    /// An option with its value among the words of a command, where it can only have been meant as one: it names a cluster's directory, or a server
-    /// at the end of the line. The command would go to another cluster.
+    /// Finds a `--data` or `--server` option placed after the Redis command, which would send the command to the wrong cluster.
+    /// To avoid false positives, `--data` must name a cluster directory and `--server` must end the line.
     private static func misplacedOption(_ words: [String]) -> String? {
         for (option, value) in zip(words.dropFirst(), words.dropFirst(2)) {
             if option == "--data", fileExists("\(value)/cluster.json") { return "\(option) \(shellWord(value))" }
@@ -70,7 +70,7 @@ enum RedisCommand {
         return "--server \(words[words.count - 1])"
     }
 
-    /// Whether Redis has a command of this name; if not, the command that may have been meant.
+    /// Whether Redis has this command and, if not, a "Did you mean" hint.
     private static func look(up word: String) -> (isKnown: Bool, hint: String) {
         let isKnown = Array(word.utf8).withView { CommandTable.standard.find($0) != nil }
         if isKnown { return (true, "") }
@@ -81,24 +81,24 @@ enum RedisCommand {
         return (false, suggestion(for: word.lowercased(), among: names))
     }
 
-    /// Waits for the reply as long as it takes. When the cluster can't answer, that is said once.
+    /// Waits for the reply without a timeout. If the cluster can't serve commands, prints the reason once.
     private static func reply(on connection: Connection) throws(Failure) -> Reply {
-        var patience = Nanoseconds.milliseconds(3_000)
+        var checkInterval = Nanoseconds.milliseconds(3_000)
         while true {
-            do throws(Failure) { return try connection.reply(deadline: monotonicNow() + patience) } catch {
-                if !error.isLate { throw error }
+            do throws(Failure) { return try connection.reply(deadline: monotonicNow() + checkInterval) } catch {
+                if !error.isTimeout { throw error }
             }
-            if let node = try? NodeStatus(of: connection.address), let reason = node.whyCommandsWait {
+            if let node = try? NodeStatus(of: connection.address), let reason = node.unavailableReason {
                 Console.error(
                     "waiting: \(reason). Press Ctrl-C to stop waiting; the command may still be executed\n")
                 return try connection.reply()
             }
-            // Commands may wait for data, for hours.
-            patience = min(Nanoseconds(patience.rawValue * 2), .milliseconds(60_000))
+            // A blocking command may wait for hours, so back off.
+            checkInterval = min(Nanoseconds(checkInterval.rawValue * 2), .milliseconds(60_000))
         }
     }
 
-    /// How replies look.
+    /// The output format of replies.
     private enum Style { case bare, formatted, json }
 
     private static func show(_ reply: Reply, _ style: Style) {
@@ -112,16 +112,16 @@ enum RedisCommand {
     }
 }
 
-/// Which server a command is for.
+/// Selects and connects to the server for a command.
 enum Servers {
-    /// Connects to `--server`, or to the first node of the cluster in `--data` that answers.
+    /// Connects to `--server`, or to the first node of the cluster in `--data` that responds.
     static func connect(_ values: Values) throws(Failure) -> Connection {
         if let server = values[ifGiven: Tool.server] { return try Connection(to: try server.chosen()) }
-        return try firstAnswering(try ClusterDirectory(values[Tool.data]).file(), values[Tool.data]).connection
+        return try firstResponding(try ClusterDirectory(values[Tool.data]).file(), values[Tool.data]).connection
     }
 
-    /// Waits until the process is gone whose node was asked to end, if it is one of the local cluster: its place can be taken then.
-    static func waitForEnd(of address: Address, _ values: Values) {
+    /// After SHUTDOWN of a local node, waits for its process to exit, so that the node can be restarted at once.
+    static func waitForExit(of address: Address, _ values: Values) {
         let directory = ClusterDirectory(values[Tool.data])
         guard values[ifGiven: Tool.server] == nil, let cluster = try? directory.file(),
             let node = cluster.nodes.first(where: { $0.client == address })
@@ -130,9 +130,9 @@ enum Servers {
         while directory.process(of: node) != nil && monotonicNow() < deadline { poll(nil, 0, 5) }
     }
 
-    /// Has a server say of which cluster it is. Where a local cluster listened, another one, or another program, may listen now.
+    /// Checks the server's cluster ID, because another cluster or application may have taken over a local cluster's port.
     ///
-    /// - Throws: when it is not of `cluster`.
+    /// - Throws: if the server is not a node of `cluster`.
     static func requireNode(of cluster: String, _ connection: Connection, deadline: Instant) throws(Failure) {
         let address = connection.address
         var status = NodeStatus(id: 0, client: address, peer: nil, process: nil, state: .running)
@@ -150,22 +150,22 @@ enum Servers {
         throw Failure("the node at \(address) belongs to another cluster (\(found)); to use it anyway, pass --server \(address)")
     }
 
-    /// The nodes of a cluster that don't answer at once.
-    static func silent(_ cluster: ClusterFile) -> [Int] {
+    /// The IDs of the nodes that don't respond promptly.
+    static func unresponsive(_ cluster: ClusterFile) -> [Int] {
         cluster.nodes.filter { (try? NodeStatus(of: $0.client, timeout: .milliseconds(300))) == nil }.map(\.id)
     }
 
-    /// The first node of a cluster that answers.
+    /// The first node of a cluster that responds.
     ///
-    /// - Parameter path: of the cluster's directory, for messages.
-    static func firstAnswering(
+    /// - Parameter path: the cluster's directory, for messages.
+    static func firstResponding(
         _ cluster: ClusterFile, _ path: String
     ) throws(Failure) -> (node: ClusterFile.Node, connection: Connection) {
         var reasons: [String] = []
         for node in cluster.nodes {
             do throws(Failure) {
                 let connection = try Connection(to: node.client, timeout: .milliseconds(500))
-                // A paused process still accepts connections; only an answer shows that it lives, and whose it is.
+                // A paused process still accepts connections. Only a reply shows that the node is alive and in this cluster.
                 try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + .milliseconds(500))
                 return (node, connection)
             } catch {

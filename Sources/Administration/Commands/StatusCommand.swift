@@ -3,7 +3,7 @@ import Base
 import Client
 import Glibc
 
-/// `kvctl status`, `kvctl cluster status`: what every node says of itself.
+/// `kvctl status` and `kvctl cluster status`: the status of every node.
 enum StatusCommand {
     /// Prints the table, or JSON; fails when no node is running.
     static func run(_ values: Values) throws(Failure) -> Int32 {
@@ -13,16 +13,16 @@ enum StatusCommand {
     }
 }
 
-/// `kvctl transfer-leader`: hands leadership to another node, planned, without an election's pause.
+/// `kvctl transfer-leader`: moves leadership to another node without waiting for an election timeout.
 enum TransferCommand {
     static let secondsMax: UInt64 = 10
 
-    /// Asks the leader and waits until the new one shows.
+    /// Sends the request to the leader and waits until a new leader appears.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let nodes = try Nodes(values)
         let before = try nodes.status()
         guard let leader = before.leader else {
-            // There may be no link with it.
+            // The leader may be one of the nodes that we could not discover.
             if let known = before.nodes.compactMap({ $0.number("leader") }).first(where: { $0 > 0 }) {
                 throw Failure("node \(before.nodes[0].id) is not the leader; point --server at node \(known)")
             }
@@ -54,7 +54,7 @@ enum TransferCommand {
         throw Failure("the transfer started, but no new leader appeared within \(secondsMax) s; see 'kvctl status'")
     }
 
-    /// The leader of a later term, as any of the nodes knows it.
+    /// The new leader with the highest term that any node reports.
     private static func successor(of leader: NodeStatus, in status: ClusterStatus) -> (id: Int, term: Int64)? {
         var newest: (id: Int, term: Int64)?
         for node in status.nodes {
@@ -66,7 +66,7 @@ enum TransferCommand {
         return newest
     }
 
-    /// Whom the operator means: the cluster of a server, or the local one.
+    /// The target cluster: remote (`--server`) or local (`--data`).
     private enum Nodes {
         case server(ClusterFile)
         case cluster(ClusterDirectory, ClusterFile)
@@ -83,11 +83,11 @@ enum TransferCommand {
         func status(timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) -> ClusterStatus {
             switch self {
             case .server(let cluster): ClusterStatus(asking: cluster, timeout: timeout)
-            case .cluster(let directory, let cluster): ClusterStatus.gather(directory, cluster, timeout: timeout)
+            case .cluster(let directory, let cluster): ClusterStatus.query(directory, cluster, timeout: timeout)
             }
         }
 
-        /// Whether there may be such a node; the server says whether there is.
+        /// False only for an ID that the local cluster lacks. For a remote cluster, the server validates the ID.
         func mayHave(_ id: Int) -> Bool {
             guard case .cluster(_, let cluster) = self else { return true }
             return cluster.nodes.contains { $0.id == id }

@@ -4,7 +4,7 @@ import Glibc
 import Posix
 import Storage
 
-/// A stopped node's data directory, opened for reading only: nothing is made, removed or repaired.
+/// A stopped node's data directory, opened read-only: nothing is created, removed or repaired.
 final class LogDirectory {
     /// As the operator wrote it.
     let path: String
@@ -20,7 +20,7 @@ final class LogDirectory {
         directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if directory < 0 { throw .system("can't open the data directory '\(path)'") }
         files = DirectoryReader(directory: directory, path: path)
-        // Missing in a copy that someone made: then nobody runs on it either.
+        // A copied directory may lack the lock file, in which case no node is running on it.
         lock = openat(directory, DirectoryReader.lockName, O_RDONLY | O_CLOEXEC)
         if lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK {
             throw Failure("the node of '\(path)' is running; stop it first, or use a copy of the directory")
@@ -32,7 +32,7 @@ final class LogDirectory {
         if directory >= 0 { close(directory) }
     }
 
-    /// Whose directory it is.
+    /// Reads the node and cluster IDs.
     func identity() throws(StorageError) -> NodeIdentity {
         let buffer = ByteBuffer(capacity: 4096)
         try files.read(NodeIdentity.fileName, offset: 0, count: 4096, into: buffer)

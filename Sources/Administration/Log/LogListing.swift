@@ -34,7 +34,7 @@ struct LogListing {
         var text = ""
         if index <= lastIndex {
             if lastIndex >= firstIndex { text = overwriteNote(from: index) }
-            // The overwritten commands never executed, so their next appearance is no repeat.
+            // The overwritten commands never executed, so their next appearance is not a duplicate.
             lister = CommandLister(shortens: shortens)
         }
         lastIndex = index

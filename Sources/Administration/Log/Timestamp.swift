@@ -2,9 +2,10 @@ import ArgumentParsing
 import Client
 import Glibc
 
-/// A time in UTC as a command line has it: "2026-11-21T15:04:05.678Z". The fraction and the Z are optional, and a space may replace the T.
+/// A UTC time on the command line: "2026-11-21T15:04:05.678Z". The fraction and the Z are optional, and a space may replace the
+/// T.
 package struct Timestamp: Equatable, Sendable, ArgumentValue {
-    /// Since 1970.
+    /// Unix time.
     package let milliseconds: Int64
 
     package init(milliseconds: Int64) { self.milliseconds = milliseconds }

@@ -3,12 +3,12 @@ import Base
 import Client
 import Glibc
 
-/// `kvctl member …`: who is in a cluster, wherever its nodes are.
+/// `kvctl member …`: lists and changes the members of a local or remote cluster.
 enum MemberCommands {
     /// `list`.
     static func list(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
-        let members = try service.members(orOf: true)
+        let members = try service.members(allowsFollower: true)
         Console.output(values[Tool.json] ? ClusterMember.json(members) : ClusterMember.table(members))
         return 0
     }
@@ -39,7 +39,7 @@ enum MemberCommands {
         return 0
     }
 
-    /// `replace ID ADDRESS`: the new node comes first, so that no copy is given up before there is another.
+    /// `replace ID ADDRESS`: adds the new node first, so that the number of replicas never drops.
     static func replace(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values)
         let (old, address) = (values[Tool.node], "\(values[Tool.memberAddress])")
@@ -48,7 +48,7 @@ enum MemberCommands {
         }
         let id = try service.add(address)
         let start = try startLine(id, address, &service)
-        guard try wait(for: id, start, values, &service, usually: 600) else {
+        guard try wait(for: id, start, values, &service, defaultSeconds: 600) else {
             throw Failure(
                 "node \(id) is not a voter yet, so node \(old) was not removed. When 'kvctl member list' shows node \(id) as voting, run 'kvctl member remove \(old)'"
             )
@@ -62,7 +62,7 @@ enum MemberCommands {
         return 0
     }
 
-    /// Removes a member, also from the cluster in `--data` where that is the same cluster.
+    /// Removes a member. If `--data` holds the same cluster, also stops the node and updates `cluster.json`.
     private static func remove(_ id: Int, _ values: Values, _ service: inout MemberService) throws(Failure) {
         let directory = ClusterDirectory(values[Tool.data])
         guard let local = try? directory.file(), let node = local.nodes.first(where: { $0.id == id }),
@@ -71,12 +71,12 @@ enum MemberCommands {
         let lock = try directory.lock()
         defer { close(lock) }
         try service.remove(id)
-        try ClusterGrowth.forget(node, in: directory)
+        try ClusterResize.forget(node, in: directory)
     }
 
-    /// Says how the node is started, and waits as long as the operator wants. Whether it votes then.
+    /// Prints how to start the new node and waits up to `--wait` seconds. Returns whether the node became a voter.
     private static func wait(
-        for id: Int, _ start: String, _ values: Values, _ service: inout MemberService, usually: Int = 0
+        for id: Int, _ start: String, _ values: Values, _ service: inout MemberService, defaultSeconds: Int = 0
     ) throws(Failure) -> Bool {
         let isShown = !values[Tool.json]
         if isShown {
@@ -84,10 +84,10 @@ enum MemberCommands {
                 "node \(id) was added as a learner. Start it on its machine with its own data directory and addresses, and with the same TLS or secret options as the other nodes:\n\n    \(start)\n\n"
             )
         }
-        let seconds = values[ifGiven: Tool.memberWait] ?? usually
+        let seconds = values[ifGiven: Tool.voterWait] ?? defaultSeconds
         if seconds == 0 { return false }
         if !isShown { Console.error("waiting for node \(id); start it with: \(start)\n") }
-        let votes = try service.waitForVote(of: id, seconds: seconds, isShown: isShown)
+        let votes = try service.waitUntilVoter(of: id, seconds: seconds, isShown: isShown)
         if isShown { Console.output(votes ? "node \(id) is now a voter\n" : "node \(id) is not a voter yet\n") }
         return votes
     }

@@ -4,14 +4,14 @@ import Client
 import Glibc
 import RESP
 
-/// The members of a cluster and their changes, asked of its leader, whoever that is in the meantime.
+/// Reads and changes cluster membership through the leader, following leader changes.
 struct MemberService {
-    /// Where nodes take clients: one that answers is enough to find the leader.
+    /// Known client addresses. One responding node is enough to find the leader.
     private var addresses: [Address]
-    /// The id of the local cluster, where that is meant: another one may have its ports now.
+    /// The expected cluster ID if the target is the local cluster, whose ports another cluster may have taken.
     private var localID: String?
-    /// How long a leader is looked for.
-    private static let patience = Nanoseconds.milliseconds(15_000)
+    /// How long to wait for a leader, or for a change to commit.
+    private static let changeTimeout = Nanoseconds.milliseconds(15_000)
 
     init(_ values: Values) throws(Failure) {
         if let server = values[ifGiven: Tool.server] {
@@ -28,16 +28,16 @@ struct MemberService {
         self.localID = localID
     }
 
-    // MARK: asking
+    // MARK: queries
 
-    /// The members as the leader knows them; as any node does when `anybody` is enough and no leader answers.
-    mutating func members(orOf anybody: Bool = false) throws(Failure) -> [ClusterMember] {
-        try withLeader(orAnybody: anybody) { $0.members }
+    /// The leader's member list. With `allowsFollower`, falls back to any node's list if no leader responds.
+    mutating func members(allowsFollower: Bool = false) throws(Failure) -> [ClusterMember] {
+        try withLeader(allowsFollower: allowsFollower) { $0.members }
     }
 
-    /// What identifies the cluster: a new node is started with it.
+    /// The cluster ID, which a new node needs at startup.
     mutating func clusterID() throws(Failure) -> String {
-        let connection = try withLeader(orAnybody: true) { $0.connection }
+        let connection = try withLeader(allowsFollower: true) { $0.connection }
         var status = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
         try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(5000)))
         guard let id = status.text("cluster-id") else { throw Failure("\(connection.address) did not report its cluster ID") }
@@ -49,13 +49,13 @@ struct MemberService {
         var members: [ClusterMember]
     }
 
-    private mutating func withLeader<Result>(orAnybody: Bool = false, _ body: (Leader) -> Result) throws(Failure) -> Result {
-        let deadline = monotonicNow() + (orAnybody ? .milliseconds(2000) : MemberService.patience)
+    private mutating func withLeader<Result>(allowsFollower: Bool = false, _ body: (Leader) -> Result) throws(Failure) -> Result {
+        let deadline = monotonicNow() + (allowsFollower ? .milliseconds(2000) : MemberService.changeTimeout)
         while true {
-            let (leader, other, reason) = look()
+            let (leader, other, reason) = probe()
             if let leader { return body(leader) }
             if monotonicNow() >= deadline {
-                if orAnybody, let other { return body(other) }
+                if allowsFollower, let other { return body(other) }
                 throw reason
                     ?? Failure("the cluster has no leader: a quorum of members must be running and connected; see 'kvctl status'")
             }
@@ -63,8 +63,8 @@ struct MemberService {
         }
     }
 
-    /// One look at all known addresses: the leader, or somebody else who answers, or why nobody does.
-    private mutating func look() -> (leader: Leader?, other: Leader?, reason: Failure?) {
+    /// Queries each known address once. Returns the leader, or else another responding node, or else the first error.
+    private mutating func probe() -> (leader: Leader?, other: Leader?, reason: Failure?) {
         var (other, reason): (Leader?, Failure?)
         var place = 0
         while place < addresses.count {
@@ -75,8 +75,8 @@ struct MemberService {
                 for member in found.members {
                     if let client = member.client, !addresses.contains(client) { addresses.append(client) }
                 }
-                // Only the leader knows what others lack.
-                if found.members.contains(where: { $0.lacks != nil }) { return (found, nil, nil) }
+                // Only the leader reports the members' lag.
+                if found.members.contains(where: { $0.lag != nil }) { return (found, nil, nil) }
                 other = other ?? found
             } catch { reason = reason ?? error }
         }
@@ -96,10 +96,10 @@ struct MemberService {
 
     // MARK: changes
 
-    /// Adds a node and waits until that is certain; its id. An address that a node has that was never heard of stands for that node: an earlier attempt
-    /// has come that far.
+    /// Adds a node, waits for the change to commit, and returns the node's ID. If a disconnected learner already has this
+    /// address, an earlier attempt added it, so its ID is returned.
     mutating func add(_ address: String) throws(Failure) -> Int {
-        let deadline = monotonicNow() + MemberService.patience
+        let deadline = monotonicNow() + MemberService.changeTimeout
         if let wanted = Address(argument: address) { try requireUnused(wanted) }
         var hasAsked = false
         while true {
@@ -114,12 +114,12 @@ struct MemberService {
                 _ = try change(["ADD", address], until: deadline)
                 hasAsked = true
             }
-            if monotonicNow() >= deadline { throw MemberService.late }
+            if monotonicNow() >= deadline { throw MemberService.notCommitted }
             poll(nil, 0, 20)
         }
     }
 
-    /// The leader compares texts alone; here names are looked up.
+    /// Rejects an address that a member already uses. The leader only compares strings, so host names are resolved here.
     private mutating func requireUnused(_ wanted: Address) throws(Failure) {
         func places(_ address: Address) -> Set<String> { Set(((try? address.resolved()) ?? []).map(\.text)) }
         func isWanted(_ address: Address?) -> Bool {
@@ -136,24 +136,24 @@ struct MemberService {
         }
     }
 
-    /// Removes a node and waits until that is certain.
+    /// Removes a node and waits for the change to commit.
     mutating func remove(_ id: Int) throws(Failure) {
-        let deadline = monotonicNow() + MemberService.patience
+        let deadline = monotonicNow() + MemberService.changeTimeout
         guard try members().contains(where: { $0.id == id }) else {
             throw .usage("node \(id) is not a member; see 'kvctl member list'")
         }
         while let member = try members().first(where: { $0.id == id }) {
             if member.state != .leaving { _ = try change(["REMOVE", "\(id)"], until: deadline) }
-            if monotonicNow() >= deadline { throw MemberService.late }
+            if monotonicNow() >= deadline { throw MemberService.notCommitted }
             poll(nil, 0, 20)
         }
     }
 
-    private static let late = Failure(
+    private static let notCommitted = Failure(
         "the membership change was proposed but is not committed yet; check 'kvctl member list', or run the same command again to resume"
     )
 
-    /// Asks the leader for a change. Nil when it can't be known whether it has begun.
+    /// Proposes a change to the leader. Returns nil if the outcome is unknown.
     private mutating func change(_ words: [String], until deadline: Instant) throws(Failure) -> Reply? {
         while true {
             let connection = try withLeader { $0.connection }
@@ -161,12 +161,12 @@ struct MemberService {
             do throws(Failure) {
                 reply = try connection.ask(["KV.MEMBER"] + words, deadline: monotonicNow() + .milliseconds(2000))
             } catch {
-                if error.isClosed || error.isLate { return nil }
+                if error.isClosed || error.isTimeout { return nil }
                 throw error
             }
             guard reply.isError else { return reply }
             let text = reply.text ?? "error"
-            // Another change, or another leader: in a moment.
+            // Retry while another change is in progress or the leader is changing.
             guard text.hasPrefix("TRYAGAIN") || text.hasPrefix("NOTLEADER"), monotonicNow() < deadline else {
                 throw Failure(text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text)
             }
@@ -174,8 +174,8 @@ struct MemberService {
         }
     }
 
-    /// Waits until a node votes, and shows how far it is. False when the time is up.
-    mutating func waitForVote(of id: Int, seconds: Int, isShown: Bool) throws(Failure) -> Bool {
+    /// Waits until a node is a voter, showing its progress. Returns false on timeout.
+    mutating func waitUntilVoter(of id: Int, seconds: Int, isShown: Bool) throws(Failure) -> Bool {
         let deadline = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
         var bar = ProgressBar("node \(id)", isWanted: isShown)
         defer { bar.clear() }
@@ -186,7 +186,7 @@ struct MemberService {
             if member.state == .voting { return true }
             bar.show(
                 words: member.isLinked
-                    ? "is catching up, \(counted(member.lacks ?? 0, "entry", "entries")) to go" : "has not connected yet")
+                    ? "is catching up, \(counted(member.lag ?? 0, "entry", "entries")) to go" : "has not connected yet")
             if monotonicNow() >= deadline { return false }
             poll(nil, 0, 50)
         }

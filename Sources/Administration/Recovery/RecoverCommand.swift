@@ -54,7 +54,7 @@ enum RecoverCommand {
             throw Failure("can't recover: \(explain(error))")
         }
         bar.clear()
-        let clusterID = try ClusterUp.drawClusterID()
+        let clusterID = try ClusterUp.generateClusterID()
         let cluster = try ClusterFile(
             .init(
                 nodes: values[ifGiven: Tool.nodes] ?? recovery.voters.count, clientPort: values[ifGiven: Tool.clientPort],
@@ -78,7 +78,7 @@ enum RecoverCommand {
         }
     }
 
-    /// Opens and locks the nodes' directories. The directory of a local cluster stands for those of its nodes.
+    /// Opens and locks the node directories. The directory of a local cluster expands to all its node directories.
     private static func open(_ paths: [String], apartFrom target: String) throws(Failure) -> [LogDirectory] {
         var sources: [LogDirectory] = []
         let place = resolved(target)

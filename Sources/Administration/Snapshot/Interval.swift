@@ -1,11 +1,11 @@
 import ArgumentParsing
 import Base
 
-/// A span of time as it is written on a command line: "30s", "15m", "1h", "2d".
+/// A duration on the command line: "30s", "15m", "1h", "2d".
 package struct Interval: Equatable, Sendable, ArgumentValue {
     package var seconds: UInt64
 
-    /// The longest one: a year.
+    /// One year.
     private static let secondsMax: UInt64 = 366 * 86_400
 
     package init(seconds: UInt64) { self.seconds = seconds }

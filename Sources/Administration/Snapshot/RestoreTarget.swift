@@ -5,8 +5,10 @@ import Glibc
 import Node
 import Storage
 
-/// The data directory of a cluster that is being restored. What makes a node's directory one (its identity) is written when all states are there, what makes
-/// the whole a cluster (`cluster.json`) at the very end: an interrupted restoration leaves nothing that starts. One that fails is removed.
+/// The data directory of a cluster being restored.
+///
+/// The write order ensures that an interrupted restore can't be started: all state files first, then the node identities, then
+/// `cluster.json`. If the restore fails, everything written is deleted.
 final class RestoreTarget {
     let path: String
     private let descriptor: Int32
@@ -14,20 +16,20 @@ final class RestoreTarget {
     private var directories: [String] = []
     private var files: [String] = []
     private var identities: [(node: ClusterFile.Node, identity: NodeIdentity)] = []
-    private var isWhole = false
+    private var keepsFiles = false
 
-    /// Makes the directory, or takes an empty one.
+    /// Creates the directory, or uses an existing empty one.
     init(_ path: String) throws(Failure) {
         self.path = path
         isNew = isAbsent(path)
         try makeDirectory(path)
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw .system("can't open the directory '\(path)'") }
-        // From here on deinit cleans up, which a directory of somebody else must not see.
-        isWhole = true
+        // From here on, a throw runs deinit, which must not clean up a directory that is in use or not empty.
+        keepsFiles = true
         if flock(descriptor, LOCK_EX | LOCK_NB) != 0 { throw Failure("another kvctl is restoring into '\(path)'") }
         try RestoreTarget.requireEmpty(path)
-        isWhole = false
+        keepsFiles = false
     }
 
     private static func requireEmpty(_ path: String) throws(Failure) {
@@ -46,7 +48,7 @@ final class RestoreTarget {
     }
 
     deinit {
-        if !isWhole {
+        if !keepsFiles {
             for file in files { unlink(file) }
             for directory in directories { rmdir(directory) }
             if isNew { rmdir(path) }
@@ -54,10 +56,10 @@ final class RestoreTarget {
         close(descriptor)
     }
 
-    /// Writes the directories of all nodes of a cluster that begins with the state of `machine`.
+    /// Writes the data directory of every node, each with the state of `machine`.
     ///
     /// - Parameter stateBytes: the estimated size of one state file, for the progress bar.
-    /// - Returns: the bytes of all state files.
+    /// - Returns: the total size of the state files.
     func write(
         _ machine: StateMachine, as cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
     ) throws(Failure) -> Int {
@@ -66,19 +68,19 @@ final class RestoreTarget {
         var written = 0
         let estimate = stateBytes * cluster.nodes.count
         for node in cluster.nodes {
-            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.drawNumber())
+            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.randomNumber())
             let directory = RestoredDirectory(
-                machine, identity: identity, nodeCount: cluster.nodes.count, fileID: try ClusterUp.drawNumber())
+                machine, identity: identity, nodeCount: cluster.nodes.count, fileID: try ClusterUp.randomNumber())
             written += try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
         }
         try finish(cluster)
         return written
     }
 
-    /// Writes a node's state.
+    /// Writes one node's state file.
     ///
-    /// - Parameter progress: gets the bytes that are written of it.
-    /// - Returns: the bytes of the file.
+    /// - Parameter progress: receives the bytes written so far.
+    /// - Returns: the size of the file.
     private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int
     {
         let place = ClusterDirectory(path).directory(of: node)
@@ -107,11 +109,11 @@ final class RestoreTarget {
         }
     }
 
-    /// Makes it a cluster.
+    /// Writes the member lists, the identities and `cluster.json`.
     private func finish(_ cluster: ClusterFile) throws(Failure) {
         let members = MemberList(identities.map(\.identity.nodeID))
         for (node, identity) in identities {
-            // The identity last: it makes the directory a node's.
+            // The identity goes last, because it marks the node directory as valid.
             for (name, bytes) in [(MemberList.fileName, members.encode()), (NodeIdentity.fileName, identity.encode())] {
                 let file = try NewFile("\(ClusterDirectory(path).directory(of: node))/\(name)", replaces: false)
                 files.append(file.path)
@@ -119,12 +121,12 @@ final class RestoreTarget {
                 try file.finish()
             }
         }
-        // The nodes' directories are durable before the file that makes them a cluster.
+        // The node directories must be durable before `cluster.json` is.
         if fsync(descriptor) != 0 { throw .system("can't sync the directory '\(path)'") }
         files += ["\(path)/cluster.json", "\(path)/cluster.json.tmp"]
         var cluster = cluster
         cluster.hasData = true
         try ClusterDirectory(path).write(cluster)
-        isWhole = true
+        keepsFiles = true
     }
 }

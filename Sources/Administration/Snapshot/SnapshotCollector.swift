@@ -3,15 +3,16 @@ import Client
 import DistributedSnapshot
 import Storage
 
-/// Brings the files of a snapshot from the nodes into a directory: each node's part, and the manifest from whoever has it. Every checksum is checked on the way.
+/// Downloads a snapshot into a directory: each node's part, and the manifest from any node that has it. Checksums are verified
+/// during the download.
 struct SnapshotCollector {
-    /// What came in.
+    /// The result of a download.
     struct Collected {
         let manifest: SnapshotManifest
         /// Parts by node, with their sizes in bytes.
         var parts: [(node: Int, bytes: Int)] = []
-        /// Parts that the manifest names and that could not be had, where that was allowed.
-        var absent: [SnapshotFacts.Missing] = []
+        /// Parts listed in the manifest that could not be fetched. Empty unless `allowsAbsent` was set.
+        var absent: [SnapshotInfo.Missing] = []
 
         var bytes: Int { parts.reduce(0) { $0 + $1.bytes } }
     }
@@ -24,8 +25,8 @@ struct SnapshotCollector {
     private let stop: StopSignals?
 
     /// - Parameters:
-    ///   - isQuiet: no progress is shown.
-    ///   - stop: ends it when a signal comes.
+    ///   - isQuiet: hides the progress bar.
+    ///   - stop: cancels the download on a signal.
     init(_ cluster: ClusterFile, _ id: SnapshotID, isQuiet: Bool, stop: StopSignals? = nil) throws(Failure) {
         self.stop = stop
         guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
@@ -36,9 +37,9 @@ struct SnapshotCollector {
         for node in cluster.nodes { servers[node.id] = SnapshotServer(node, of: cluster, stop: stop) }
     }
 
-    /// Collects it.
+    /// Downloads the snapshot.
     ///
-    /// - Parameter allowsAbsent: whether a part that can't be had is left out. If not, it is an error.
+    /// - Parameter allowsAbsent: skip parts that can't be fetched instead of failing.
     mutating func collect(into target: SnapshotTarget, allowsAbsent: Bool) throws(Failure) -> Collected {
         defer { bar.clear() }
         let (content, manifest) = try manifest()
@@ -64,7 +65,7 @@ struct SnapshotCollector {
         return collected
     }
 
-    /// Has the nodes remove their files of a snapshot that is safely stored. Returns a line for each node that may still have them.
+    /// Deletes a safely stored snapshot from the nodes. Returns a warning for each node that may still have its files.
     mutating func removeFromNodes(_ collected: Collected) -> [String] {
         var notes: [String] = []
         for node in Set(collected.parts.map(\.node) + [Int(id.initiator.rawValue)]).sorted() {
@@ -76,12 +77,12 @@ struct SnapshotCollector {
         return notes
     }
 
-    /// Bytes that the parts have together, for the progress bar; a node that does not answer counts nothing.
+    /// The total size of the parts, for the progress bar. Nodes that don't respond count as 0.
     private mutating func size(of manifest: SnapshotManifest) -> Int {
         var total = 0
         for part in manifest.parts {
-            if let facts = try? servers[Int(part.run.node.rawValue)]?.status(id, within: .milliseconds(500)) {
-                total += facts.partBytes
+            if let info = try? servers[Int(part.run.node.rawValue)]?.status(id, within: .milliseconds(500)) {
+                total += info.partBytes
             }
         }
         return total
@@ -91,7 +92,7 @@ struct SnapshotCollector {
         of node: Int, to target: SnapshotTarget, _ before: Int, _ total: Int
     ) throws(Failure) -> Int {
         guard var server = servers[node] else { throw Failure("the node is not in this cluster") }
-        guard let facts = try server.status(id), facts.partBytes > 0 else {
+        guard let info = try server.status(id), info.partBytes > 0 else {
             throw Failure("the node no longer has it; nodes keep their last 8 snapshots while disk space allows")
         }
         let file = try target.file("node-\(node).part")
@@ -101,8 +102,8 @@ struct SnapshotCollector {
         let stop = stop
         var bar = bar
         do throws(Failure) {
-            try server.fetch(id, "PART") { (piece) throws(Failure) in
-                reader.append(piece)
+            try server.fetch(id, "PART") { (chunk) throws(Failure) in
+                reader.append(chunk)
                 do throws(StorageError) {
                     while let item = try reader.next() {
                         if case .header(let header) = item, header.snapshot != id.rawValue {
@@ -111,7 +112,7 @@ struct SnapshotCollector {
                     }
                 } catch { throw Failure("\(error)") }
                 try stop?.check()
-                try file.write(piece)
+                try file.write(chunk)
                 bar.show(bytes: before + file.bytesWritten, of: max(total, before + file.bytesWritten))
             }
         } catch {
@@ -127,34 +128,34 @@ struct SnapshotCollector {
 
     // MARK: the manifest
 
-    /// The manifest of the first node that has it, asking the one first that began the snapshot.
+    /// Fetches the manifest from the first node that has it, starting with the initiator.
     private mutating func manifest() throws(Failure) -> (content: ByteBuffer, manifest: SnapshotManifest) {
         let initiator = Int(id.initiator.rawValue)
         let order = cluster.nodes.map(\.id).sorted { ($0 == initiator ? 0 : 1, $0) < ($1 == initiator ? 0 : 1, $1) }
         var reasons: [String] = []
         var isKnown = false
-        var silent = 0
+        var unresponsive = 0
         for node in order {
             guard var server = servers[node] else { continue }
-            let status: SnapshotFacts?
+            let status: SnapshotInfo?
             do throws(Failure) { status = try server.status(id) } catch {
                 if error == .stopped { throw error }
-                silent += 1
+                unresponsive += 1
                 reasons.append("node \(node): \(error.message)")
                 continue
             }
-            guard let facts = status else {
+            guard let info = status else {
                 reasons.append("node \(node): snapshot not found")
                 continue
             }
             isKnown = true
             do throws(Failure) {
-                if facts.state == "open" { throw Failure("the snapshot is still in progress") }
-                if facts.state == "aborted" { throw Failure("the snapshot was aborted") }
-                if facts.manifestBytes == 0 {
-                    throw Failure("has \(facts.part == "stored" ? "only its own part" : "none of its files")")
+                if info.state == "open" { throw Failure("the snapshot is still in progress") }
+                if info.state == "aborted" { throw Failure("the snapshot was aborted") }
+                if info.manifestBytes == 0 {
+                    throw Failure("has \(info.part == "stored" ? "only its own part" : "none of its files")")
                 }
-                let content = ByteBuffer(capacity: facts.manifestBytes)
+                let content = ByteBuffer(capacity: info.manifestBytes)
                 try server.fetch(id, "MANIFEST") { content.append($0) }
                 servers[node] = server
                 let manifest = try SnapshotDirectory.manifest(
@@ -169,9 +170,9 @@ struct SnapshotCollector {
         }
         let list = reasons.map { "\n  \($0)" }.joined()
         if isKnown { throw Failure("no node has the manifest of snapshot \(id), which node \(initiator) started" + list) }
-        if silent == order.count { throw Failure("no node of the cluster responds" + list) }
+        if unresponsive == order.count { throw Failure("no node of the cluster responds" + list) }
         throw Failure(
-            "no \(silent > 0 ? "reachable " : "")node has snapshot \(id); see 'kvctl snapshot list'"
+            "no \(unresponsive > 0 ? "reachable " : "")node has snapshot \(id); see 'kvctl snapshot list'"
                 + list)
     }
 }

@@ -4,15 +4,15 @@ import Client
 import DistributedSnapshot
 import Node
 
-/// `kvctl snapshot diagram DIR`: a space-time picture of a snapshot, from its parts alone.
+/// `kvctl snapshot diagram DIR`: draws a space-time diagram from a snapshot's files.
 enum SnapshotDiagram {
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        let output = values[ifGiven: Tool.picture]
+        let output = values[ifGiven: Tool.diagram]
         if let output, !values[Tool.replace], fileExists(output) {
             throw Failure("'\(output)' already exists; --replace overwrites it")
         }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
-        let svg = picture(of: snapshot).svg
+        let svg = diagram(of: snapshot).svg
         guard let output else {
             Console.output(svg)
             return 0
@@ -24,7 +24,7 @@ enum SnapshotDiagram {
         return 0
     }
 
-    private static func picture(of snapshot: SnapshotDirectory) -> SpaceTime {
+    private static func diagram(of snapshot: SnapshotDirectory) -> SpaceTime {
         let manifest = snapshot.manifest
         var nodes = snapshot.parts.map { file in
             SpaceTime.Node(
@@ -42,12 +42,12 @@ enum SnapshotDiagram {
         return SpaceTime(
             title: "Snapshot \(manifest.id)",
             subtitle: "started by node \(manifest.initiator), \(day) UTC, \(manifest.outcome), "
-                + (manifest.isStrict ? "strict (point in time)" : "causal (not a point in time)"),
+                + (manifest.isStrict ? "strict (point in time)" : "not a point in time"),
             nodes: nodes, markers: snapshot.parts.flatMap(markers), flights: snapshot.parts.flatMap(flights),
             notes: notes(snapshot))
     }
 
-    /// From the record to the last marker, of a part that held its replies so long.
+    /// How long the node held back replies, in microseconds: from recording its state to the last marker. 0 unless strict.
     private static func held(_ file: SnapshotPartFile) -> Double {
         guard file.part.summary.isStrict, let times = file.part.endedAfter else { return 0 }
         return Double(times.map(\.rawValue).max() ?? 0) / 1000

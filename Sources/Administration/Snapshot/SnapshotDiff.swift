@@ -5,7 +5,7 @@ import Database
 import Node
 import Transfer
 
-/// `kvctl snapshot diff A B`: what differs between two snapshots, of one cluster or of two.
+/// `kvctl snapshot diff A B`: compares two snapshots, which may come from different clusters.
 enum SnapshotDiff {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let isQuiet = values[Tool.json]
@@ -18,17 +18,17 @@ enum SnapshotDiff {
         return 0
     }
 
-    /// A snapshot's figures, and the data that it is restored to; where it can't be restored, that of the part that has applied most.
+    /// A snapshot's summary and restored data. If it can't be restored, uses the part with the highest applied index.
     private static func side(
         _ snapshot: SnapshotDirectory
     ) throws(Failure) -> (side: SnapshotDifference.Side, machine: StateMachine) {
         guard let advanced = snapshot.mostAdvanced else { throw Failure("'\(snapshot.path)' contains no snapshot parts") }
         let manifest = snapshot.manifest
-        // Before the restoration, which carries on with one of the databases.
+        // Summarize first, because restoring modifies one of the parts' state machines.
         var side = SnapshotDifference.Side(
             path: snapshot.path, id: "\(manifest.id)", cluster: "\(snapshot.clusterID)",
             milliseconds: Int64(clamping: manifest.id.milliseconds), outcome: "\(manifest.outcome)", isStrict: manifest.isStrict,
-            nodes: snapshot.parts.map { SnapshotFigures($0) }, source: Int(advanced.part.run.node.rawValue),
+            nodes: snapshot.parts.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.run.node.rawValue),
             index: advanced.state.appliedIndex.rawValue)
         do throws(RestorationError) {
             let restoration = try Restoration(manifest, snapshot.parts, allowsMissing: true)

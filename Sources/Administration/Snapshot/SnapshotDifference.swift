@@ -1,28 +1,28 @@
 import Client
 import Transfer
 
-/// What differs between two snapshots, as `kvctl snapshot diff` prints it.
+/// The difference between two snapshots, formatted for `kvctl snapshot diff`.
 package struct SnapshotDifference: Sendable {
-    /// One of the two.
+    /// One of the two snapshots.
     package struct Side: Equatable, Sendable {
         package var path: String
         package var id: String
         package var cluster: String
-        /// In milliseconds since 1970, by the clock of the node that began it.
+        /// Unix time by the initiator's clock.
         package var milliseconds: Int64
         package var outcome: String
         package var isStrict: Bool
-        package var nodes: [SnapshotFigures]
-        /// Whose data is compared …
+        package var nodes: [SnapshotNodeSummary]
+        /// The node whose data is compared.
         package var source: Int
-        /// … after this entry.
+        /// The last log index applied to that data.
         package var index: UInt64
-        /// Why it is not the state that a restoration gives; nil when it is.
+        /// Why the snapshot can't be restored; nil if it can.
         package var problem: String?
 
         package init(
             path: String, id: String, cluster: String, milliseconds: Int64, outcome: String, isStrict: Bool,
-            nodes: [SnapshotFigures], source: Int, index: UInt64, problem: String? = nil
+            nodes: [SnapshotNodeSummary], source: Int, index: UInt64, problem: String? = nil
         ) {
             self.path = path
             self.id = id
@@ -49,12 +49,11 @@ package struct SnapshotDifference: Sendable {
 
     package var isSameCluster: Bool { before.cluster == after.cluster }
 
-    /// For people.
     package var text: String {
         var text = ""
         for side in [before, after] {
             text += "\(side.path): snapshot \(side.id), \(UTC.text(milliseconds: side.milliseconds)) UTC, \(side.outcome)"
-            text += side.isStrict ? ", strict (point in time)\n" : ", causal (not a point in time)\n"
+            text += side.isStrict ? ", strict (point in time)\n" : ", not a point in time\n"
         }
         if isSameCluster {
             let seconds = Double(after.milliseconds - before.milliseconds) / 1000
@@ -81,7 +80,7 @@ package struct SnapshotDifference: Sendable {
     private func row(_ node: Int) -> [String] {
         let old = before.nodes.first { $0.node == node }
         let new = after.nodes.first { $0.node == node }
-        func cell<Value: Equatable>(_ value: (SnapshotFigures) -> Value) -> String {
+        func cell<Value: Equatable>(_ value: (SnapshotNodeSummary) -> Value) -> String {
             let texts = [old, new].map { $0.map { "\(value($0))" } ?? "missing" }
             return texts[0] == texts[1] ? texts[0] : "\(texts[0]) -> \(texts[1])"
         }
@@ -90,7 +89,6 @@ package struct SnapshotDifference: Sendable {
         return cells
     }
 
-    /// For programs.
     package var json: String {
         JSON.object([
             ("sameCluster", "\(isSameCluster)"), ("before", SnapshotDifference.json(before)),

@@ -6,27 +6,27 @@ import Glibc
 import Node
 import Storage
 
-/// A snapshot as `kvctl snapshot take` leaves it: `manifest`, and `node-N.part` for each node that is in it.
+/// A snapshot as stored by `kvctl snapshot take`: `manifest`, plus `node-N.part` for each included node.
 struct SnapshotDirectory {
     let path: String
     let clusterID: ClusterID
     let manifest: SnapshotManifest
-    /// In order of their nodes.
+    /// Sorted by node ID.
     let parts: [SnapshotPartFile]
-    /// Why the other files of parts can't be read.
+    /// One error message for each unreadable part.
     let damaged: [String]
-    /// Of all files.
+    /// The total size of all files.
     let bytes: Int
 
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     /// Reads and verifies all files.
     ///
-    /// - Parameter toleratesDamage: whether parts that can't be read are listed; otherwise they are failures.
+    /// - Parameter toleratesDamage: list unreadable parts in `damaged` instead of throwing.
     /// - Throws: a failure that names the file.
     init(_ path: String, isQuiet: Bool = false, toleratesDamage: Bool = false) throws(Failure) {
-        var isThere = stat()
-        if stat(path, &isThere) != 0 { throw .system("can't open the snapshot '\(path)'") }
+        var status = stat()
+        if stat(path, &status) != 0 { throw .system("can't open the snapshot '\(path)'") }
         let names = try directoryEntries(path)
         guard names.contains("manifest") else {
             throw Failure(
@@ -72,12 +72,12 @@ struct SnapshotDirectory {
         self.parts = parts.sorted { $0.part.run.node < $1.part.run.node }
     }
 
-    /// The parts that the manifest names and that are not in the directory, by node.
+    /// The nodes whose parts are in the manifest but not in the directory.
     var absent: [NodeID] {
         manifest.parts.map(\.run.node).filter { node in !parts.contains { $0.part.run.node == node } }
     }
 
-    /// The part that has applied most; nil where there is none.
+    /// The part with the highest applied index; nil if there are no parts.
     var mostAdvanced: SnapshotPartFile? {
         var best: SnapshotPartFile?
         for part in parts where part.state.appliedIndex > best?.state.appliedIndex ?? .zero { best = part }
@@ -90,7 +90,7 @@ struct SnapshotDirectory {
         var loader = SnapshotPartFile.Loader(file: "'\(file.path)'", clusterID: clusterID, nodeID: nil, commands: .standard)
         var offset = 0
         while offset < file.view.count {
-            let count = min(pieceBytes, file.view.count - offset)
+            let count = min(chunkBytes, file.view.count - offset)
             try loader.append(file.view.slice(offset, count))
             offset += count
             progress(offset)
@@ -98,9 +98,9 @@ struct SnapshotDirectory {
         return try loader.finish()
     }
 
-    /// The manifest in the bytes of its file, and whose it is.
+    /// Decodes a manifest file and returns it with its cluster ID.
     ///
-    /// - Parameter clusterID: whose it must be; nil for any.
+    /// - Parameter clusterID: the required cluster ID; nil accepts any.
     /// - Throws: a failure that names the file.
     static func manifest(
         in view: ByteView, file: String, clusterID: ClusterID? = nil

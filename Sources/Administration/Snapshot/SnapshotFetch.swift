@@ -2,7 +2,7 @@ import ArgumentParsing
 import Client
 import DistributedSnapshot
 
-/// `kvctl snapshot fetch ID DIR`: collects the files that the nodes still have of a snapshot.
+/// `kvctl snapshot fetch ID DIR`: downloads a snapshot that the nodes still store.
 enum SnapshotFetch {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let cluster = try ClusterFile.chosen(values)
@@ -17,21 +17,21 @@ enum SnapshotFetch {
     }
 }
 
-/// What is said of a snapshot that was collected.
+/// Formats the result of a download.
 enum SnapshotText {
     static func text(_ collected: SnapshotCollector.Collected, _ path: String) -> String {
         let manifest = collected.manifest
-        let strict = manifest.isStrict ? ", strict (point in time)" : ", causal (consistent, but not a point in time)"
+        let strict = manifest.isStrict ? ", strict (point in time)" : ", consistent but not a point in time"
         var text = "snapshot \(manifest.id) is \(manifest.outcome)\(strict): \(counted(collected.parts.count, "part")), "
         text += "\(collected.bytes) bytes in \(path)\n"
         if manifest.outcome != .complete { text += "missing: \(missing(manifest))\n" }
-        if !collected.absent.isEmpty { text += "no longer available: \(SnapshotFacts.text(collected.absent))\n" }
+        if !collected.absent.isEmpty { text += "no longer available: \(SnapshotInfo.text(collected.absent))\n" }
         return text
     }
 
     static func json(_ collected: SnapshotCollector.Collected, _ path: String) -> String {
         let manifest = collected.manifest
-        func list(_ items: [SnapshotFacts.Missing]) -> String {
+        func list(_ items: [SnapshotInfo.Missing]) -> String {
             "["
                 + items.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }.joined(separator: ",")
                 + "]"
@@ -45,10 +45,10 @@ enum SnapshotText {
         ])
     }
 
-    /// Who is missing and why, in one line.
-    static func missing(_ manifest: SnapshotManifest) -> String { SnapshotFacts.text(items(manifest)) }
+    /// The missing nodes and reasons on one line.
+    static func missing(_ manifest: SnapshotManifest) -> String { SnapshotInfo.text(items(manifest)) }
 
-    private static func items(_ manifest: SnapshotManifest) -> [SnapshotFacts.Missing] {
+    private static func items(_ manifest: SnapshotManifest) -> [SnapshotInfo.Missing] {
         manifest.missing.map { .init(node: Int($0.node.rawValue), reason: "\($0.reason)") }
     }
 }

@@ -4,9 +4,9 @@ import Database
 import DistributedSnapshot
 import Node
 
-/// The frames that were in flight on the channels of a snapshot, in words.
+/// Describes the frames that were in flight on a snapshot's channels.
 enum SnapshotFrames {
-    /// What was in flight on a channel, a line for each frame; empty where its receiver has no part.
+    /// One line per in-flight frame of a channel. Empty if the receiver's part is missing.
     static func lines(_ snapshot: SnapshotDirectory, _ channel: SnapshotManifest.Channel) -> [String] {
         guard let receiver = snapshot.parts.first(where: { $0.state.run.node == channel.to }) else { return [] }
         for (incoming, content) in zip(receiver.part.summary.incoming, receiver.part.contents)
@@ -16,7 +16,7 @@ enum SnapshotFrames {
         return []
     }
 
-    /// What a frame is, in a word or two.
+    /// A short name for the frame's type.
     static func kind(_ bytes: [UInt8], from: NodeID, to: NodeID) -> String {
         guard let message = CutVerification.message(bytes, from: from, to: to) else {
             return bytes.withView { view in

@@ -1,7 +1,7 @@
 import ArgumentParsing
 import Client
 
-/// `kvctl snapshot list`: the snapshots that the nodes of a cluster still have.
+/// `kvctl snapshot list`: lists the snapshots stored on the nodes.
 enum SnapshotList {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let cluster = try ClusterFile.chosen(values)
@@ -10,7 +10,7 @@ enum SnapshotList {
         var answered = 0
         for node in cluster.nodes {
             var server = SnapshotServer(node, of: cluster)
-            let items: [SnapshotFacts]
+            let items: [SnapshotInfo]
             do throws(Failure) { items = try server.list() } catch {
                 text += "node \(node.id): \(error.message)\n"
                 objects.append(JSON.object([("node", "\(node.id)"), ("error", JSON.string(error.message))]))

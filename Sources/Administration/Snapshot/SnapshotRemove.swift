@@ -2,20 +2,20 @@ import ArgumentParsing
 import Client
 import DistributedSnapshot
 
-/// `kvctl snapshot remove ID`: has every node give up its files of a snapshot. Directories that it was fetched into stay.
+/// `kvctl snapshot remove ID`: deletes a snapshot from every node. Downloaded copies are not affected.
 enum SnapshotRemove {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let cluster = try ClusterFile.chosen(values)
         let id = SnapshotID(values[Tool.snapshotID])
         var removed: [Int] = []
-        var failures: [SnapshotFacts.Missing] = []
+        var failures: [SnapshotInfo.Missing] = []
         var answering: Address?
         for node in cluster.nodes {
             var server = SnapshotServer(node, of: cluster)
             do throws(Failure) {
-                let facts = try server.status(id)
+                let info = try server.status(id)
                 answering = node.client
-                if facts == nil { continue }
+                if info == nil { continue }
                 _ = try server.ask("REMOVE", "\(id)")
                 removed.append(node.id)
             } catch { failures.append(.init(node: node.id, reason: error.message)) }

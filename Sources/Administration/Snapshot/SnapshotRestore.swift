@@ -7,14 +7,14 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// `kvctl snapshot restore DIR`: the data directory of a new cluster that begins with the state of a snapshot.
+/// `kvctl snapshot restore DIR`: creates the data directory of a new cluster from a snapshot.
 enum SnapshotRestore {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let isQuiet = values[Tool.json]
         let target = try RestoreTarget(values[Tool.data])
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: isQuiet, toleratesDamage: true)
         let members = snapshot.parts.first?.header.configuration.voters.count
-        let clusterID = try ClusterUp.drawClusterID()
+        let clusterID = try ClusterUp.generateClusterID()
         let cluster = try ClusterFile(
             .init(
                 nodes: values[ifGiven: Tool.nodes] ?? members, clientPort: values[ifGiven: Tool.clientPort],
@@ -46,12 +46,12 @@ enum SnapshotRestore {
         }
     }
 
-    /// What the source's part needed for its state: about what the new ones will.
+    /// The size of the state in the source part, as an estimate for each new state file.
     private static func stateBytes(_ snapshot: SnapshotDirectory, _ restoration: Restoration) -> UInt64 {
         snapshot.parts.first { $0.part.run.node == restoration.source }?.part.summary.stateBytes ?? 0
     }
 
-    /// What is said when it is done.
+    /// The output of a successful restore.
     private struct Report {
         private let snapshot: SnapshotID
         private let restoration: Restoration

@@ -5,13 +5,14 @@ import DistributedSnapshot
 import Glibc
 import Node
 
-/// `kvctl snapshot schedule DIR`: takes a snapshot at once and then at every interval, verifies it, and only then removes older ones and the nodes' copies. Stays in the foreground until
-/// SIGINT, SIGTERM or SIGHUP.
+/// `kvctl snapshot schedule DIR`: takes a snapshot immediately and then at every interval, until SIGINT, SIGTERM or SIGHUP.
+///
+/// Older snapshots and the nodes' copies are deleted only after the new snapshot is verified.
 struct SnapshotSchedule {
     private var cluster: ClusterFile
-    /// What the operator named it by.
+    /// How the operator specified the cluster, for messages.
     private let place: String
-    private let shelf: SnapshotShelf
+    private let backups: BackupDirectory
     private let keep: Int
     private let request: SnapshotTake.Request
     private let isJSON: Bool
@@ -27,7 +28,7 @@ struct SnapshotSchedule {
         cluster = try ClusterFile.chosen(values)
         place = ClusterFile.place(values)
         guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
-        shelf = try SnapshotShelf(values[Tool.shelf], clusterID: clusterID)
+        backups = try BackupDirectory(values[Tool.backups], clusterID: clusterID)
         keep = values[Tool.keep]
         request = SnapshotTake.Request(strict: !values[Tool.causal], milliseconds: values[ifGiven: Tool.snapshotTimeout])
         isJSON = values[Tool.json]
@@ -35,65 +36,66 @@ struct SnapshotSchedule {
     }
 
     private mutating func run(every interval: Interval) throws(Failure) -> Int32 {
-        for line in try shelf.cleanUp() { say(line) }
+        for line in try backups.cleanUp() { log(line) }
         if !isJSON {
-            say(
-                "taking a snapshot every \(interval.argumentText) into '\(shelf.path)' and keeping the last \(keep); press Ctrl-C to stop"
+            log(
+                "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping the last \(keep); press Ctrl-C to stop"
             )
         }
         var next = monotonicNow()
         while true {
             round()
-            // On the grid of the first one: a late snapshot does not shift the others, and none is made up for.
+            // Keep a fixed schedule: a slow snapshot does not shift later ones, and missed ones are skipped.
             let now = monotonicNow()
             while next <= now { next = next + interval.duration }
             if stop.wait(until: next) {
-                if !isJSON { say("stopped") }
+                if !isJSON { log("stopped") }
                 return 0
             }
         }
     }
 
-    /// One snapshot, from the leader to the shelf. What fails is said; the next one is tried all the same.
+    /// Takes, downloads and verifies one snapshot. A failure is reported and does not stop the schedule.
     private mutating func round() {
         let began = monotonicNow()
-        cluster = cluster.renewed()
-        let moment = wallMilliseconds()
+        cluster = cluster.rediscovered()
+        let timestamp = wallMilliseconds()
         do throws(Failure) {
-            let unfinished = ShelfName(moment: UTC.name(milliseconds: moment))
-            let target = try SnapshotTarget(shelf.path(of: unfinished))
+            let unfinished = BackupName(timestamp: UTC.name(milliseconds: timestamp))
+            let target = try SnapshotTarget(backups.path(of: unfinished))
             var server = try initiator()
             let (id, _) = try SnapshotTake.take(&server, request, of: cluster, isQuiet: true, stop: stop)
             var collector = try SnapshotCollector(cluster, id, isQuiet: true, stop: stop)
             let collected = try collector.collect(into: target, allowsAbsent: false)
             do throws(Failure) { try verify(target.path) } catch {
-                target.giveUp()
+                target.discard()
                 throw error
             }
             let isPartial = collected.manifest.outcome != .complete
-            let name = ShelfName(moment: unfinished.moment, id: id, isPartial: isPartial)
-            try shelf.keep(unfinished, as: name)
+            let name = BackupName(timestamp: unfinished.timestamp, id: id, isPartial: isPartial)
+            try backups.keep(unfinished, as: name)
             let seconds = Double((monotonicNow() - began).rawValue) / 1e9
-            let notes = try collector.removeFromNodes(collected) + shelf.trim(keep: keep, newest: name)
-            report(collected, shelf.path(of: name), by: server.node.id, seconds, notes)
+            let notes = try collector.removeFromNodes(collected) + backups.trim(keep: keep, newest: name)
+            report(collected, backups.path(of: name), by: server.node.id, seconds, notes)
         } catch {
-            if stop.havePending { return }
+            if stop.isPending { return }
             if isJSON {
-                Console.output(JSON.object([("time", "\(moment)"), ("error", JSON.string(error.message))]) + "\n")
+                Console.output(JSON.object([("time", "\(timestamp)"), ("error", JSON.string(error.message))]) + "\n")
             } else {
-                Console.error("\(UTC.text(milliseconds: moment)) snapshot failed, older snapshots are kept: \(error.message)\n")
+                Console.error(
+                    "\(UTC.text(milliseconds: timestamp)) snapshot failed, older snapshots are kept: \(error.message)\n")
             }
         }
     }
 
-    /// The leader's node; any other that answers where there is no leader.
+    /// The leader, or any responding node if there is no leader.
     private func initiator() throws(Failure) -> SnapshotServer {
         let leader = ClusterStatus(asking: cluster).leader
         if let leader, let node = cluster.nodes.first(where: { $0.id == leader.id }) {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
-        let node = try Servers.firstAnswering(cluster, place).node
-        say("the cluster has no leader; node \(node.id) starts the snapshot")
+        let node = try Servers.firstResponding(cluster, place).node
+        log("the cluster has no leader; node \(node.id) starts the snapshot")
         return SnapshotServer(node, of: cluster, stop: stop)
     }
 
@@ -103,9 +105,9 @@ struct SnapshotSchedule {
         if let problem = problems.first { throw Failure("the snapshot failed verification: \(problem)") }
     }
 
-    // MARK: words
+    // MARK: output
 
-    private func say(_ line: String) {
+    private func log(_ line: String) {
         if isJSON { return Console.error(line + "\n") }
         Console.output("\(UTC.text(milliseconds: wallMilliseconds())) \(line)\n")
     }
@@ -124,16 +126,16 @@ struct SnapshotSchedule {
                     ("notes", "[" + removed.map { JSON.string($0) }.joined(separator: ",") + "]"),
                 ]) + "\n")
         }
-        say(
+        log(
             "snapshot \(manifest.id) of node \(node): \(manifest.outcome)\(manifest.isStrict ? ", strict" : ""), verified, "
                 + "\(counted(collected.parts.count, "part")), \(byteSize(Int64(collected.bytes))), \(fixed(seconds, 1)) s, in '\(path)'"
         )
-        if manifest.outcome != .complete { say("missing: \(SnapshotText.missing(manifest))") }
-        for line in removed { say(line) }
+        if manifest.outcome != .complete { log("missing: \(SnapshotText.missing(manifest))") }
+        for line in removed { log(line) }
     }
 }
 
-/// The wall clock, in milliseconds since 1970.
+/// Unix time in milliseconds.
 func wallMilliseconds() -> Int64 {
     var time = timespec()
     clock_gettime(CLOCK_REALTIME, &time)

@@ -4,36 +4,35 @@ import DistributedSnapshot
 import Glibc
 import RESP
 
-/// One node, asked about snapshots.
+/// A client for one node's KV.SNAPSHOT commands.
 struct SnapshotServer {
     let node: ClusterFile.Node
-    /// Whose node it has to be; nil where a server was named.
+    /// The cluster ID that the node must have; nil skips the check.
     private let clusterID: String?
     private let stop: StopSignals?
     private var connection: Connection?
 
-    /// How long one answer may take.
-    private static let patience = Nanoseconds.milliseconds(10_000)
-    private static let connectPatience = Nanoseconds.milliseconds(1_000)
-    /// Bytes that are fetched at a time; a node's limit.
-    private static let pieceBytes = 1 << 20
-    /// How often a file that was begun is asked for again after the connection broke: nodes keep files across restarts.
+    private static let replyTimeout = Nanoseconds.milliseconds(10_000)
+    private static let connectTimeout = Nanoseconds.milliseconds(1_000)
+    /// The bytes to fetch per request, which is the server's limit.
+    private static let chunkBytes = 1 << 20
+    /// Attempts to resume a download after the connection breaks. Resuming works because nodes keep the files across restarts.
     private static let attemptsMax = 5
 
     /// - Parameters:
-    ///   - cluster: the cluster that it has to be of; nil where a server was named.
-    ///   - stop: ends every wait when a signal comes.
+    ///   - cluster: the cluster that the node must belong to; nil skips the check.
+    ///   - stop: cancels any wait on a signal.
     init(_ node: ClusterFile.Node, of cluster: ClusterFile?, stop: StopSignals? = nil) {
         self.node = node
         clusterID = cluster?.clusterID
         self.stop = stop
     }
 
-    /// Sends KV.SNAPSHOT with these words.
+    /// Sends KV.SNAPSHOT with these arguments.
     ///
-    /// - Throws: also what the node answers as an error.
+    /// - Throws: on a connection failure or an error reply.
     mutating func ask(_ words: String...) throws(Failure) -> Reply {
-        let reply = try reply(to: ["KV.SNAPSHOT"] + words, within: SnapshotServer.patience)
+        let reply = try reply(to: ["KV.SNAPSHOT"] + words, within: SnapshotServer.replyTimeout)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         return reply
     }
@@ -43,10 +42,10 @@ struct SnapshotServer {
         if let open = self.connection {
             connection = open
         } else {
-            connection = try Connection(to: node.client, timeout: SnapshotServer.connectPatience)
+            connection = try Connection(to: node.client, timeout: SnapshotServer.connectTimeout)
             connection.stop = stop
             if let clusterID {
-                try Servers.requireNode(of: clusterID, connection, deadline: monotonicNow() + SnapshotServer.patience)
+                try Servers.requireNode(of: clusterID, connection, deadline: monotonicNow() + SnapshotServer.replyTimeout)
             }
             self.connection = connection
         }
@@ -56,12 +55,12 @@ struct SnapshotServer {
         }
     }
 
-    /// Begins a snapshot; its id.
+    /// Starts a snapshot and returns its ID.
     mutating func take(strict: Bool, whole: Bool, milliseconds: UInt64?) throws(Failure) -> SnapshotID {
         var words = ["KV.SNAPSHOT", "TAKE", strict ? "STRICT" : "CAUSAL"]
         if let milliseconds { words += ["TIMEOUT", "\(milliseconds)"] }
         if whole { words.append("WHOLE") }
-        let reply = try reply(to: words, within: SnapshotServer.patience)
+        let reply = try reply(to: words, within: SnapshotServer.replyTimeout)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         guard let id = reply.text.flatMap({ UInt64($0) }), id > 0 else {
             throw Failure("unexpected reply to KV.SNAPSHOT TAKE from \(node.client); is it a kvd?")
@@ -69,34 +68,34 @@ struct SnapshotServer {
         return SnapshotID(id)
     }
 
-    /// The snapshots that it knows, oldest first.
-    mutating func list() throws(Failure) -> [SnapshotFacts] {
+    /// The snapshots that the node knows, oldest first.
+    mutating func list() throws(Failure) -> [SnapshotInfo] {
         guard let items = try ask("LIST").elements else {
             throw Failure("unexpected reply to KV.SNAPSHOT LIST from \(node.client); is it a kvd?")
         }
-        return items.compactMap { SnapshotFacts($0) }
+        return items.compactMap { SnapshotInfo($0) }
     }
 
-    /// What it knows of a snapshot; nil when nothing.
+    /// The node's view of a snapshot; nil if the node does not know it.
     ///
-    /// - Parameter limit: how long the answer may take; unless given, as long as any.
-    mutating func status(_ id: SnapshotID, within limit: Nanoseconds? = nil) throws(Failure) -> SnapshotFacts? {
-        let reply = try reply(to: ["KV.SNAPSHOT", "STATUS", "\(id)"], within: limit ?? SnapshotServer.patience)
+    /// - Parameter limit: the reply timeout, if it differs from the default.
+    mutating func status(_ id: SnapshotID, within limit: Nanoseconds? = nil) throws(Failure) -> SnapshotInfo? {
+        let reply = try reply(to: ["KV.SNAPSHOT", "STATUS", "\(id)"], within: limit ?? SnapshotServer.replyTimeout)
         if let text = reply.text, reply.isError {
             if text.contains("no such snapshot") { return nil }
             throw Failure("\(node.client): \(text)")
         }
-        guard let facts = SnapshotFacts(reply) else {
+        guard let info = SnapshotInfo(reply) else {
             throw Failure("unexpected reply to KV.SNAPSHOT STATUS from \(node.client); is it a kvd?")
         }
-        return facts
+        return info
     }
 
-    /// A file of the node's, piece by piece.
+    /// Downloads one of the node's snapshot files in chunks.
     ///
     /// - Parameters:
     ///   - kind: "PART" or "MANIFEST".
-    ///   - take: gets each piece.
+    ///   - take: receives each chunk.
     mutating func fetch(
         _ id: SnapshotID, _ kind: String, _ take: (ByteView) throws(Failure) -> Void
     ) throws(Failure) {
@@ -107,8 +106,8 @@ struct SnapshotServer {
             let reply: Reply
             do throws(Failure) {
                 reply = try self.reply(
-                    to: ["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(done)", "\(SnapshotServer.pieceBytes)"],
-                    within: SnapshotServer.patience)
+                    to: ["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(done)", "\(SnapshotServer.chunkBytes)"],
+                    within: SnapshotServer.replyTimeout)
             } catch {
                 failures += 1
                 if done == 0 || failures == SnapshotServer.attemptsMax || error == .stopped { throw error }
@@ -117,14 +116,14 @@ struct SnapshotServer {
             }
             if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
             guard let parts = reply.elements, parts.count == 2, case .integer(let total) = parts[0],
-                case .bulk(let piece) = parts[1], !piece.isEmpty, done == 0 || size == Int(total)
+                case .bulk(let chunk) = parts[1], !chunk.isEmpty, done == 0 || size == Int(total)
             else { throw Failure("unexpected reply to KV.SNAPSHOT FETCH from \(node.client)") }
             size = Int(total)
             failures = 0
             var problem: Failure?
-            piece.withView { view in do throws(Failure) { try take(view) } catch { problem = error } }
+            chunk.withView { view in do throws(Failure) { try take(view) } catch { problem = error } }
             if let problem { throw problem }
-            done += piece.count
+            done += chunk.count
         }
     }
 }

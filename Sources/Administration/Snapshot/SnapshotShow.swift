@@ -3,7 +3,7 @@ import Client
 import DistributedSnapshot
 import Node
 
-/// `kvctl snapshot show DIR`: the nodes of a snapshot, and the channels with the frames that were in flight, decoded.
+/// `kvctl snapshot show DIR`: prints a snapshot's nodes and channels, and decodes the frames that were in flight.
 enum SnapshotShow {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: values[Tool.json], toleratesDamage: true)
@@ -16,14 +16,14 @@ enum SnapshotShow {
     private static func text(_ snapshot: SnapshotDirectory) -> String {
         let manifest = snapshot.manifest
         var text = "snapshot \(manifest.id), started by node \(manifest.initiator): \(manifest.outcome)"
-        text += manifest.isStrict ? ", strict (point in time)\n" : ", causal (consistent, but not a point in time)\n"
+        text += manifest.isStrict ? ", strict (point in time)\n" : ", consistent but not a point in time\n"
         for file in snapshot.parts {
             let state = file.state
-            let figures = SnapshotFigures(file)
+            let summary = SnapshotNodeSummary(file)
             text += "node \(state.run.node), incarnation \(state.run.incarnation): \(state.role), term \(state.term), "
             text += "leader \(state.leader.map { "\($0)" } ?? "none"), log \(state.baseIndex.next) to \(state.lastIndex), "
-            text += "committed \(state.commitIndex), applied \(state.appliedIndex), \(counted(figures.keys, "key")), "
-            text += "digest \(figures.digest)\n"
+            text += "committed \(state.commitIndex), applied \(state.appliedIndex), \(counted(summary.keys, "key")), "
+            text += "digest \(summary.digest)\n"
         }
         for node in snapshot.absent { text += "node \(node): its part is not in the directory, or can't be read\n" }
         for reason in snapshot.damaged { text += "    \(reason)\n" }
@@ -46,13 +46,13 @@ enum SnapshotShow {
         let manifest = snapshot.manifest
         let nodes = snapshot.parts.map { file in
             let state = file.state
-            let figures = SnapshotFigures(file)
+            let summary = SnapshotNodeSummary(file)
             return JSON.object([
                 ("id", "\(state.run.node)"), ("run", "\(state.run.incarnation)"), ("role", JSON.string("\(state.role)")),
                 ("term", "\(state.term)"), ("leader", state.leader.map { "\($0)" } ?? "null"),
                 ("firstIndex", "\(state.baseIndex.next)"), ("lastIndex", "\(state.lastIndex)"),
-                ("commitIndex", "\(state.commitIndex)"), ("appliedIndex", "\(state.appliedIndex)"), ("keys", "\(figures.keys)"),
-                ("digest", JSON.string(figures.digest)),
+                ("commitIndex", "\(state.commitIndex)"), ("appliedIndex", "\(state.appliedIndex)"), ("keys", "\(summary.keys)"),
+                ("digest", JSON.string(summary.digest)),
             ])
         }
         let channels = manifest.channels.map { channel in

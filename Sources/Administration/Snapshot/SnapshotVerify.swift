@@ -5,7 +5,7 @@ import Consensus
 import DistributedSnapshot
 import Node
 
-/// `kvctl snapshot verify DIR`: whether a snapshot keeps what a consistent cut must.
+/// `kvctl snapshot verify DIR`: checks the files and the invariants of a consistent cut.
 enum SnapshotVerify {
     static func verify(_ values: Values) throws(Failure) -> Int32 {
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory], isQuiet: values[Tool.json], toleratesDamage: true)

@@ -1,32 +1,32 @@
 import Client
 
 extension SpaceTime {
-    /// Measures of the picture, in units of its view box.
+    /// Dimensions of the diagram, in view box units.
     private enum Size {
         static let width = 960.0
         static let left = 170.0
         static let right = 60.0
-        /// Room before the first record, for what was sent before it.
+        /// Space to the left of the first recording, for frames sent before it.
         static let before = 130.0
         static let top = 96.0
         static let line = 84.0
         static let row = 20.0
     }
 
-    /// The picture: an SVG document without anything from outside. It has a background of its own and follows the viewer's light or dark colours.
+    /// The diagram as a self-contained SVG document. It has its own background and follows the viewer's light or dark theme.
     package var svg: String {
-        let places = places()
+        let layout = layout()
         let bottom = Size.top + Double(max(nodes.count, 1) - 1) * Size.line
         var drawing = Drawing()
-        drawAxis(&drawing, places, bottom)
-        drawCut(&drawing, places, bottom)
-        for (index, node) in nodes.enumerated() { draw(node, at: y(index), &drawing, places) }
-        drawMarkers(&drawing, places)
-        let texts = drawFlights(&drawing, places)
-        drawTimes(&drawing, places)
+        drawAxis(&drawing, layout, bottom)
+        drawCut(&drawing, layout, bottom)
+        for (index, node) in nodes.enumerated() { draw(node, at: y(index), &drawing, layout) }
+        drawMarkers(&drawing, layout)
+        let texts = drawFlights(&drawing, layout)
+        drawTimes(&drawing, layout)
         var below = bottom + 92
         drawLegend(&drawing, &below)
-        for text in texts + notes + clockNotes(places) {
+        for text in texts + notes + clockNotes(layout) {
             drawing.text(Size.left - 140, below, text, "small")
             below += Size.row
         }
@@ -49,27 +49,27 @@ extension SpaceTime {
 
     private func y(of node: Int) -> Double? { nodes.firstIndex { $0.id == node }.map { y($0) } }
 
-    private func x(_ time: Double, _ places: Places) -> Double {
+    private func x(_ time: Double, _ layout: Layout) -> Double {
         let from = Size.left + Size.before
-        return from + time / max(places.end, 1) * (Size.width - Size.right - 40 - from)
+        return from + time / max(layout.end, 1) * (Size.width - Size.right - 40 - from)
     }
 
     // MARK: parts
 
-    private func drawAxis(_ drawing: inout Drawing, _ places: Places, _ bottom: Double) {
+    private func drawAxis(_ drawing: inout Drawing, _ layout: Layout, _ bottom: Double) {
         let y = bottom + 44
-        drawing.line("axis", x(0, places), y, x(places.end, places), y)
-        let step = SpaceTime.step(places.end)
+        drawing.line("axis", x(0, layout), y, x(layout.end, layout), y)
+        let step = SpaceTime.step(layout.end)
         var time = 0.0
-        while time <= places.end * 1.0001 {
-            let x = x(time, places)
+        while time <= layout.end * 1.0001 {
+            let x = x(time, layout)
             drawing.line("axis", x, y - 3, x, y + 3)
             drawing.text(x, y + 17, SpaceTime.tick(time), "small middle")
             time += step
         }
     }
 
-    /// A step of 1, 2 or 5 times a power of ten with five to ten of them in `span`.
+    /// A tick interval of 1, 2 or 5 times a power of ten that divides `span` into at most six steps.
     private static func step(_ span: Double) -> Double {
         var step = 1.0
         while true {
@@ -78,14 +78,14 @@ extension SpaceTime {
         }
     }
 
-    /// A time at the axis: "5 ms".
+    /// An axis label: "5 ms".
     private static func tick(_ time: Double) -> String {
         let text = duration(time)
         return time == 0 ? "0" : text.replacing(".00 ", with: " ")
     }
 
-    private func drawCut(_ drawing: inout Drawing, _ places: Places, _ bottom: Double) {
-        let points = nodes.enumerated().compactMap { index, node in places.records[node.id].map { (x($0, places), y(index)) } }
+    private func drawCut(_ drawing: inout Drawing, _ layout: Layout, _ bottom: Double) {
+        let points = nodes.enumerated().compactMap { index, node in layout.records[node.id].map { (x($0, layout), y(index)) } }
         guard let first = points.first, let last = points.last else { return }
         let path = [(first.0, Size.top - 34)] + points + [(last.0, bottom + 30)]
         drawing.add(
@@ -93,69 +93,70 @@ extension SpaceTime {
         )
     }
 
-    private func draw(_ node: Node, at y: Double, _ drawing: inout Drawing, _ places: Places) {
+    private func draw(_ node: Node, at y: Double, _ drawing: inout Drawing, _ layout: Layout) {
         drawing.text(Size.left - 140, y - 2, "node \(node.id)", "name")
         drawing.text(Size.left - 140, y + 15, node.note, "small")
-        guard let record = places.records[node.id] else {
+        guard let record = layout.records[node.id] else {
             drawing.line("missing", Size.left, y, Size.width - Size.right, y)
             return
         }
         drawing.line("time", Size.left, y, Size.width - Size.right, y, marker: "end")
         if node.heldFor > 0 {
-            drawing.line("held", x(record, places), y, x(record + node.heldFor, places), y)
+            drawing.line("held", x(record, layout), y, x(record + node.heldFor, layout), y)
         }
         drawing.add(
-            "<circle class=\"record\" cx=\"\(SpaceTime.number(x(record, places)))\" cy=\"\(SpaceTime.number(y))\" r=\"6\"/>")
+            "<circle class=\"record\" cx=\"\(SpaceTime.number(x(record, layout)))\" cy=\"\(SpaceTime.number(y))\" r=\"6\"/>")
     }
 
-    /// When each node recorded, over everything that goes through there.
-    private func drawTimes(_ drawing: inout Drawing, _ places: Places) {
+    /// Labels each node's recording time. Drawn late, so that the labels cover the arrows.
+    private func drawTimes(_ drawing: inout Drawing, _ layout: Layout) {
         for (index, node) in nodes.enumerated() {
-            guard let record = places.records[node.id] else { continue }
-            drawing.text(x(record, places) + 10, y(index) - 10, "+" + SpaceTime.duration(record), "small")
+            guard let record = layout.records[node.id] else { continue }
+            drawing.text(x(record, layout) + 10, y(index) - 10, "+" + SpaceTime.duration(record), "small")
         }
     }
 
-    private func drawMarkers(_ drawing: inout Drawing, _ places: Places) {
-        for (marker, arrival) in zip(markers, places.arrivals) {
-            guard let arrival, let sent = places.records[marker.from], let from = y(of: marker.from), let to = y(of: marker.to)
+    private func drawMarkers(_ drawing: inout Drawing, _ layout: Layout) {
+        for (marker, arrival) in zip(markers, layout.arrivals) {
+            guard let arrival, let sent = layout.records[marker.from], let from = y(of: marker.from), let to = y(of: marker.to)
             else { continue }
             let hint: String
             if let absence = marker.absence {
-                let x = x(arrival, places)
+                let x = x(arrival, layout)
                 drawing.line("given", x - 5, to - 5, x + 5, to + 5)
                 hint = "no marker from node \(marker.from): \(absence)"
                 drawing.line("given", x - 5, to + 5, x + 5, to - 5, hint: hint)
             } else {
                 hint = "marker from node \(marker.from) to node \(marker.to), after \(SpaceTime.duration(max(0, arrival - sent)))"
-                // The arrow ends at the edge of a record's point.
+                // End the arrow at the edge of the dot.
                 let end = to > from ? to - 6 : to + 6
-                drawing.line("marker", x(sent, places), from, x(arrival, places), end, marker: "head", hint: hint)
+                drawing.line("marker", x(sent, layout), from, x(arrival, layout), end, marker: "head", hint: hint)
             }
         }
     }
 
-    /// Frames in flight, an arrow for each up to three of a channel, else one for all; a number leads to the list below, which is returned.
-    private func drawFlights(_ drawing: inout Drawing, _ places: Places) -> [String] {
+    /// Draws in-flight frames: one arrow per frame for up to three on a channel, otherwise one for all. Each channel gets a
+    /// numbered badge. Returns the matching captions.
+    private func drawFlights(_ drawing: inout Drawing, _ layout: Layout) -> [String] {
         var texts: [String] = []
         var departures: [Int: Int] = [:]
         for flight in flights where flight.count > 0 {
-            guard let sent = places.records[flight.from], let record = places.records[flight.to],
+            guard let sent = layout.records[flight.from], let record = layout.records[flight.to],
                 let from = y(of: flight.from), let to = y(of: flight.to)
             else { continue }
             let place = markers.firstIndex { $0.from == flight.from && $0.to == flight.to }
-            let arrival = place.flatMap { places.arrivals[$0] } ?? places.end
+            let arrival = place.flatMap { layout.arrivals[$0] } ?? layout.end
             let number = texts.count + 1
             texts.append("(\(number)) " + flight.text)
             let arrows = flight.count <= 3 ? flight.count : 1
             let order = departures[flight.from, default: 0]
             departures[flight.from] = order + 1
-            let start = x(sent, places) - 22 - Double(order) * 30
-            let room = max(x(arrival, places) - x(record, places) - 8, 10)
+            let start = x(sent, layout) - 22 - Double(order) * 30
+            let room = max(x(arrival, layout) - x(record, layout) - 8, 10)
             for arrow in 0..<arrows {
                 let share = Double(arrow + 1) / Double(arrows + 1)
                 let begin = start - Double(arrows - 1 - arrow) * 7
-                let end = (x: x(record, places) + room * share, y: to > from ? to - 3 : to + 3)
+                let end = (x: x(record, layout) + room * share, y: to > from ? to - 3 : to + 3)
                 drawing.line(
                     arrows < flight.count ? "frames many" : "frames", begin, from, end.x, end.y, marker: "tip", hint: flight.text)
                 if arrow == 0 { drawing.badge(begin + (end.x - begin) * 0.22, from + (end.y - from) * 0.22, number) }
@@ -183,10 +184,10 @@ extension SpaceTime {
 
     // MARK: writing
 
-    /// The elements of a picture, in the order in which they are drawn.
+    /// The SVG elements in drawing order.
     private struct Drawing {
         var content = ""
-        /// What is drawn over all the rest.
+        /// Drawn on top of everything else.
         var badges = ""
 
         static func heading(_ title: String, _ subtitle: String) -> String {
@@ -220,7 +221,7 @@ extension SpaceTime {
         return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
     }
 
-    /// Text as XML has it: characters with a meaning are replaced, those that XML forbids left out.
+    /// Escapes XML special characters and replaces characters that XML forbids with a space.
     package static func escaped(_ text: String) -> String {
         var out = ""
         for scalar in text.unicodeScalars {

@@ -1,15 +1,16 @@
 import Client
 
-/// A snapshot as a picture has it: nodes with the moments of their records, markers, and what was in flight. Times are microseconds.
+/// The model of a space-time diagram: when each node recorded its state, the markers, and the frames in flight. Times are in
+/// microseconds.
 package struct SpaceTime: Equatable, Sendable {
-    /// A line of the picture.
+    /// A node's timeline.
     package struct Node: Equatable, Sendable {
         package var id: Int
-        /// Beside the line: "leader, term 3".
+        /// The label next to the timeline: "leader, term 3".
         package var note: String
-        /// By the node's own clock, since 1970; nil of a node that is missing.
+        /// Unix time by the node's own clock; nil for a missing node.
         package var recordedAt: Double?
-        /// How long it held its replies after its record; 0 where it did not.
+        /// How long the node held back replies after recording; 0 if it did not.
         package var heldFor: Double
 
         package init(id: Int, note: String, recordedAt: Double?, heldFor: Double = 0) {
@@ -20,13 +21,13 @@ package struct SpaceTime: Equatable, Sendable {
         }
     }
 
-    /// The marker from one node to another, or that none came.
+    /// The marker from one node to another, which may never have arrived.
     package struct Marker: Equatable, Sendable {
         package var from: Int
         package var to: Int
-        /// After the receiver's record; nil where the part does not say.
+        /// Relative to the receiver's recording time; nil if the part does not store it.
         package var arrivedAfter: Double?
-        /// Nil when it came; else why the recording of the channel ended without it.
+        /// Why the channel's recording ended without the marker; nil if the marker arrived.
         package var absence: String?
 
         package init(from: Int, to: Int, arrivedAfter: Double?, absence: String? = nil) {
@@ -43,7 +44,7 @@ package struct SpaceTime: Equatable, Sendable {
         package var to: Int
         package var count: Int
         package var bytes: Int
-        /// What they were, in order of their first one, with their counts.
+        /// Frame counts by type, in order of first appearance.
         package var kinds: [Kind]
 
         package struct Kind: Equatable, Sendable {
@@ -56,7 +57,7 @@ package struct SpaceTime: Equatable, Sendable {
             }
         }
 
-        /// - Parameter frames: what each was; empty where the content was dropped.
+        /// - Parameter frames: the type of each frame; empty if the content was dropped.
         package init(from: Int, to: Int, count: Int, bytes: Int, frames: [String]) {
             self.from = from
             self.to = to
@@ -84,11 +85,11 @@ package struct SpaceTime: Equatable, Sendable {
 
     package var title: String
     package var subtitle: String
-    /// In order of their numbers.
+    /// Sorted by ID.
     package var nodes: [Node]
     package var markers: [Marker]
     package var flights: [Flight]
-    /// Sentences below the picture.
+    /// Notes printed below the diagram.
     package var notes: [String]
 
     package init(title: String, subtitle: String, nodes: [Node], markers: [Marker], flights: [Flight], notes: [String] = []) {
@@ -100,69 +101,72 @@ package struct SpaceTime: Equatable, Sendable {
         self.notes = notes
     }
 
-    // MARK: places in time
+    // MARK: layout
 
-    /// Where things are in the picture's time, which begins with the first record.
-    package struct Places: Equatable, Sendable {
-        /// Records by node; nodes that are missing have none.
+    /// Positions on the time axis, which starts at the earliest recording.
+    package struct Layout: Equatable, Sendable {
+        /// Recording times by node ID. Missing nodes have none.
         package var records: [Int: Double] = [:]
-        /// Beside `markers`: when each came, or when it was given up; nil where the receiver or the sender has no record.
+        /// Parallel to `markers`: when each arrived or was given up on. Nil if the sender or receiver did not record.
         package var arrivals: [Double?] = []
-        /// By how much a node is later than its clock says, so that no marker arrives before it was sent.
+        /// How far each node was shifted from its own clock, so that no marker arrives before it was sent.
         package var shifts: [Int: Double] = [:]
-        /// The last moment.
+        /// The time of the last event.
         package var end = 0.0
-        /// Whether some arrivals are guesses, because the parts do not say.
-        package var hasGuesses = false
+        /// Whether some arrival times are estimated, because the parts don't store them.
+        package var hasEstimates = false
     }
 
-    /// Times by the nodes' clocks. Where a marker would arrive before it was sent, its receiver (and what follows from it) is moved: what happened before
-    /// what is certain, clocks are not. Durations are of one clock each, so that a round always ends later than it began, and this ends.
-    package func places() -> Places {
-        var places = Places()
+    /// Lays out events by the nodes' clocks, corrected for clock skew.
+    ///
+    /// Causality is more reliable than clocks: if a marker would arrive before it was sent, its receiver is shifted later, which
+    /// may shift further nodes. This converges because each duration is measured on one clock, so no cycle of markers takes
+    /// negative time.
+    package func layout() -> Layout {
+        var layout = Layout()
         let recorded = nodes.compactMap { node in node.recordedAt.map { (node.id, $0) } }
-        guard let first = recorded.map(\.1).min() else { return places }
-        for (id, time) in recorded { places.records[id] = time - first }
+        guard let first = recorded.map(\.1).min() else { return layout }
+        for (id, time) in recorded { layout.records[id] = time - first }
         for _ in recorded {
             for marker in markers where marker.absence == nil {
-                guard let sent = places.records[marker.from], let record = places.records[marker.to] else { continue }
+                guard let sent = layout.records[marker.from], let record = layout.records[marker.to] else { continue }
                 let late = sent - (record + (marker.arrivedAfter ?? 0))
-                // Less than a microsecond is rounding.
+                // Ignore rounding errors below a microsecond.
                 if marker.arrivedAfter != nil && late >= 1 {
-                    places.records[marker.to] = record + late
-                    places.shifts[marker.to, default: 0] += late
+                    layout.records[marker.to] = record + late
+                    layout.shifts[marker.to, default: 0] += late
                 }
             }
         }
-        let start = places.records.values.min() ?? 0
-        for (id, time) in places.records { places.records[id] = time - start }
-        let span = places.records.values.max() ?? 0
+        let start = layout.records.values.min() ?? 0
+        for (id, time) in layout.records { layout.records[id] = time - start }
+        let span = layout.records.values.max() ?? 0
         for marker in markers {
-            guard let record = places.records[marker.to], let sent = places.records[marker.from] else {
-                places.arrivals.append(nil)
+            guard let record = layout.records[marker.to], let sent = layout.records[marker.from] else {
+                layout.arrivals.append(nil)
                 continue
             }
             if let after = marker.arrivedAfter {
-                places.arrivals.append(record + after)
+                layout.arrivals.append(record + after)
             } else {
-                places.hasGuesses = true
-                places.arrivals.append(max(record, sent + max(span, 1) / 4))
+                layout.hasEstimates = true
+                layout.arrivals.append(max(record, sent + max(span, 1) / 4))
             }
         }
-        places.end = (places.arrivals.compactMap { $0 } + Array(places.records.values)).max() ?? 0
-        return places
+        layout.end = (layout.arrivals.compactMap { $0 } + Array(layout.records.values)).max() ?? 0
+        return layout
     }
 
-    /// What has to be said about clocks.
-    package func clockNotes(_ places: Places) -> [String] {
+    /// Notes about clock corrections and estimated times.
+    package func clockNotes(_ layout: Layout) -> [String] {
         var notes: [String] = []
         for node in nodes {
-            guard let shift = places.shifts[node.id] else { continue }
+            guard let shift = layout.shifts[node.id] else { continue }
             notes.append(
                 "Clocks disagree: by its own clock, node \(node.id) received a marker before it was sent; it is drawn \(SpaceTime.duration(shift)) later."
             )
         }
-        if places.hasGuesses {
+        if layout.hasEstimates {
             notes.append("These parts use an older format without marker arrival times, so the arrow ends are estimated.")
         }
         return notes

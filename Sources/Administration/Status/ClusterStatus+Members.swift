@@ -2,22 +2,22 @@ import ArgumentParsing
 import Base
 import Client
 
-/// Which nodes a status has: the cluster's members, also those that are down, and not those that were removed.
+/// Matches a status to the current membership: members that are down are included, and removed nodes are not.
 extension ClusterStatus {
-    /// Asks the cluster that is meant: that of `--server`, or the one in `--data`.
+    /// Queries the cluster of `--server` if given, otherwise the local cluster in `--data`.
     static func chosen(_ values: Values) throws(Failure) -> ClusterStatus {
         let cluster = try ClusterFile.chosen(values)
-        if values[ifGiven: Tool.server] != nil { return ClusterStatus(asking: cluster).ofMembers() }
-        return gather(ClusterDirectory(values[Tool.data]), cluster).ofMembers()
+        if values[ifGiven: Tool.server] != nil { return ClusterStatus(asking: cluster).matchingMembership() }
+        return query(ClusterDirectory(values[Tool.data]), cluster).matchingMembership()
     }
 
-    /// The same, by the leader's list of members; by any node's where none leads.
-    func ofMembers() -> ClusterStatus {
-        guard let witness = leader ?? nodes.first(where: { $0.state == .running }),
-            let members = ClusterMember.known(to: witness.client)
+    /// This status adjusted to the leader's member list, or to any node's list if there is no leader.
+    func matchingMembership() -> ClusterStatus {
+        guard let source = leader ?? nodes.first(where: { $0.state == .running }),
+            let members = ClusterMember.known(to: source.client)
         else { return self }
-        // A node that does not lead may not have heard of a new member yet.
-        var all = nodes.filter { node in !witness.leads || node.state == .running || members.contains { $0.id == node.id } }
+        // A follower may not know of a new member yet, so only the leader's list can drop a node.
+        var all = nodes.filter { node in !source.isLeader || node.state == .running || members.contains { $0.id == node.id } }
         for member in members where !all.contains(where: { $0.id == member.id }) {
             var node = NodeStatus(
                 id: member.id, client: member.client ?? NodeStatus.unknownAddress, peer: Address(argument: member.peer),
@@ -29,7 +29,7 @@ extension ClusterStatus {
                 node.reason =
                     member.isLinked
                     ? "it accepts clients only from its own machine"
-                    : "node \(witness.id) is not connected to it at \(member.peer)"
+                    : "node \(source.id) is not connected to it at \(member.peer)"
             }
             all.append(node)
         }
@@ -38,15 +38,15 @@ extension ClusterStatus {
 }
 
 extension NodeStatus {
-    /// In the place of a client address that no node can tell.
+    /// Placeholder for a client address that no node knows.
     static let unknownAddress = Address(host: "", port: 0)
 
-    /// Where it takes clients; nil when that is not known.
+    /// The client address; nil if unknown.
     var clientText: String? { client == NodeStatus.unknownAddress ? nil : "\(client)" }
 }
 
 extension ClusterMember {
-    /// The members as one node knows them; nil when it does not say.
+    /// One node's member list; nil if the request fails.
     static func known(to address: Address) -> [ClusterMember]? {
         let timeout = Nanoseconds.milliseconds(1000)
         let reply = try? Connection(to: address, timeout: timeout).ask(["KV.MEMBER", "LIST"], deadline: monotonicNow() + timeout)

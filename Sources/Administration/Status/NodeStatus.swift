@@ -3,17 +3,16 @@ import Client
 import Glibc
 import RESP
 
-/// What is known of one node: its process here, if it has one, and what it says of itself.
+/// The status of one node: its local process, if any, and its reply to KV.STATUS.
 package struct NodeStatus: Equatable, Sendable {
-    /// Whether it can be worked with.
     package enum State: String, Sendable {
         case running
         case stopped
         case paused
-        /// Its process may run, but it does not answer.
+        /// The process may be running, but the node does not respond.
         case unreachable
 
-        /// - Parameter process: what the node's process does; nil when there is none.
+        /// - Parameter process: the state of the node's process; nil if there is none.
         init(_ process: NodeProcess.State?) {
             switch process {
             case .running: self = .running
@@ -28,9 +27,9 @@ package struct NodeStatus: Equatable, Sendable {
     package var peer: Address?
     package var process: pid_t?
     package var state: State
-    /// The figures of KV.STATUS as they came: name and value, in order.
-    package var figures: [(name: String, value: Reply)] = []
-    /// Why it is unreachable, or can't be counted on.
+    /// The fields of KV.STATUS, in reply order.
+    package var fields: [(name: String, value: Reply)] = []
+    /// Why the node is unreachable or out of service.
     package var reason = ""
 
     package init(id: Int, client: Address, peer: Address?, process: pid_t?, state: State) {
@@ -43,42 +42,42 @@ package struct NodeStatus: Equatable, Sendable {
 
     package static func == (a: NodeStatus, b: NodeStatus) -> Bool {
         a.id == b.id && a.client == b.client && a.peer == b.peer && a.process == b.process && a.state == b.state
-            && a.figures.map { $0.name } == b.figures.map { $0.name } && a.figures.map { $0.value } == b.figures.map { $0.value }
+            && a.fields.map { $0.name } == b.fields.map { $0.name } && a.fields.map { $0.value } == b.fields.map { $0.value }
     }
 
-    /// A figure as text; nil when the node does not give it.
+    /// A field as text; nil if the node does not report it.
     package func text(_ name: String) -> String? {
-        guard let value = figures.first(where: { $0.name == name })?.value else { return nil }
+        guard let value = fields.first(where: { $0.name == name })?.value else { return nil }
         if case .integer(let number) = value { return "\(number)" }
         return value.text
     }
 
-    /// A figure as a number.
+    /// A field as a number.
     package func number(_ name: String) -> Int64? { text(name).flatMap { Int64($0) } }
 
-    /// Whether it says that it leads.
-    package var leads: Bool { text("role") == "leader" }
+    /// Whether the node claims to be the leader.
+    package var isLeader: Bool { text("role") == "leader" }
 
-    /// Why the node answers no command on data for now; nil when it does.
-    package var whyCommandsWait: String? {
+    /// Why the node can't serve data commands right now; nil if it can.
+    package var unavailableReason: String? {
         if text("standing-reason") != nil { return "node \(id) is \(reason)" }
         if number("leader") != 0 { return nil }
         return "node \(id) has no leader; a quorum of nodes must be running and connected"
     }
 
-    /// Takes the reply of KV.STATUS, an array or map of names and values.
+    /// Stores the reply to KV.STATUS, an array or map of names and values.
     ///
-    /// - Throws: when it is something else: the server is no kvd.
+    /// - Throws: on any other reply, which usually means that the server is not a kvd.
     package mutating func take(_ reply: Reply) throws(Failure) {
         if reply.isError { throw Failure("\(client): \(reply.text ?? "error")") }
         guard let elements = reply.elements, elements.count % 2 == 0 else {
             throw Failure("unexpected reply to KV.STATUS from \(client); is it a kvd?")
         }
-        figures = stride(from: 0, to: elements.count, by: 2).map { (elements[$0].text ?? "", elements[$0 + 1]) }
+        fields = stride(from: 0, to: elements.count, by: 2).map { (elements[$0].text ?? "", elements[$0 + 1]) }
         if let reason = text("standing-reason") { self.reason = "out of service until it has its state back: \(reason)" }
     }
 
-    /// What to do when a node has answered, but refuses this tool; nil for any other `reason`.
+    /// Advice for an authentication or TLS failure; nil for any other `reason`.
     static func accessAdvice(_ reason: String) -> String? {
         if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {
             return "Log in with --user and --password-file, or KVCTL_USER and KVCTL_PASSWORD"
@@ -86,16 +85,16 @@ package struct NodeStatus: Equatable, Sendable {
         return reason.contains("TLS") || reason.contains("certificate") ? "See --tls-ca-file or KVCTL_TLS_CA_FILE" : nil
     }
 
-    /// What a server says of itself.
+    /// Queries a server.
     ///
-    /// - Throws: when it does not answer, or is no kvd.
+    /// - Throws: if it does not respond or is not a kvd.
     init(of server: Address, timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) {
         self.init(id: 0, client: server, peer: nil, process: nil, state: .running)
         ask(timeout: timeout)
         if state == .unreachable { throw Failure(reason) }
     }
 
-    /// Asks the node for its figures.
+    /// Sends KV.STATUS, and marks the node unreachable if that fails.
     mutating func ask(timeout: Nanoseconds = .milliseconds(1000)) {
         let deadline = monotonicNow() + timeout
         do throws(Failure) {
@@ -109,14 +108,14 @@ package struct NodeStatus: Equatable, Sendable {
     }
 }
 
-/// The nodes of a cluster at one moment.
+/// The status of all nodes of a cluster.
 package struct ClusterStatus: Sendable {
     package var nodes: [NodeStatus]
 
     package init(_ nodes: [NodeStatus]) { self.nodes = nodes }
 
-    /// Asks every node of a local cluster.
-    static func gather(_ directory: ClusterDirectory, _ cluster: ClusterFile, timeout: Nanoseconds = .milliseconds(1000))
+    /// Queries every node of a local cluster.
+    static func query(_ directory: ClusterDirectory, _ cluster: ClusterFile, timeout: Nanoseconds = .milliseconds(1000))
         -> ClusterStatus
     {
         ClusterStatus(
@@ -130,12 +129,12 @@ package struct ClusterStatus: Sendable {
             })
     }
 
-    /// The leader that most can be said for: of those that say they lead, the one of the highest term.
+    /// The node with the highest term among those that claim to be the leader.
     package var leader: NodeStatus? {
-        nodes.filter { $0.leads }.max { ($0.number("term") ?? 0) < ($1.number("term") ?? 0) }
+        nodes.filter { $0.isLeader }.max { ($0.number("term") ?? 0) < ($1.number("term") ?? 0) }
     }
 
-    /// How many entries a node has still to apply of those that are known to be committed anywhere.
+    /// Apply lag: the highest commit index of any node, minus this node's applied index.
     package func lag(of node: NodeStatus) -> Int64? {
         guard let applied = node.number("applied-index") else { return nil }
         let committed = nodes.compactMap { $0.number("commit-index") }.max() ?? applied

@@ -3,7 +3,7 @@ import RESP
 
 /// A cluster's status as a table and as JSON.
 package enum StatusText {
-    /// A table for people, one node a line.
+    /// A table with one row per node.
     package static func table(_ status: ClusterStatus) -> String {
         let header = [
             "NODE", "CLIENT ADDRESS", "PID", "STATE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "LOG", "CLIENTS",
@@ -45,7 +45,7 @@ package enum StatusText {
         return cells
     }
 
-    /// `{"nodes":[…]}` in one line, for programs. Figures of KV.STATUS keep their names, in camelCase.
+    /// `{"nodes":[…]}` on one line. KV.STATUS fields keep their names, in camelCase.
     package static func json(_ status: ClusterStatus) -> String {
         let nodes = status.nodes.map { node in
             var fields: [(String, String)] = [
@@ -61,11 +61,11 @@ package enum StatusText {
                 if name == "lag" {
                     fields.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
                 } else {
-                    let value = node.figures.first { $0.name == name }?.value ?? .null
+                    let value = node.fields.first { $0.name == name }?.value ?? .null
                     fields.append((JSON.camelCase(name), JSON.value(value)))
                 }
             }
-            for (name, value) in node.figures where name != "id" && !named.contains(name) {
+            for (name, value) in node.fields where name != "id" && !named.contains(name) {
                 fields.append((JSON.camelCase(name), JSON.value(value)))
             }
             if !node.reason.isEmpty { fields.append(("reason", JSON.string(node.reason))) }

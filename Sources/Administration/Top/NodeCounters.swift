@@ -1,9 +1,9 @@
 import Base
 import Client
 
-/// What INFO says that a node has done since its start.
+/// A node's cumulative counters from INFO.
 package struct NodeCounters {
-    /// Calls of a command, or of several: in all, or a second.
+    /// Calls of one or more commands, as totals or per second.
     struct Calls {
         var count = 0.0
         var microseconds = 0.0
@@ -16,10 +16,10 @@ package struct NodeCounters {
         }
     }
 
-    /// What a node does a second.
+    /// A node's activity per second.
     struct Rates {
         var commands: [String: Calls] = [:]
-        /// 1 is a whole core.
+        /// CPU usage; 1 is one full core.
         var processor: Double
 
         var total: Calls { commands.values.reduce(Calls(), +) }
@@ -32,7 +32,7 @@ package struct NodeCounters {
     private var processorSeconds = 0.0
     private var commands: [String: Calls] = [:]
 
-    /// Reads the text of INFO; what it can't read counts as 0.
+    /// Parses an INFO reply. Invalid numbers count as 0.
     package init(info: String, at time: Instant) {
         self.time = time
         func number(_ text: Substring?) -> Double {
@@ -58,7 +58,7 @@ package struct NodeCounters {
         self.init(info: reply.text ?? "", at: monotonicNow())
     }
 
-    /// Nil when the counters began anew in between: by a restart, or by CONFIG RESETSTAT.
+    /// Nil if a restart or CONFIG RESETSTAT reset the counters in between.
     func rates(since before: NodeCounters) -> Rates? {
         guard run == before.run, before.time < time,
             before.commands.allSatisfy({ $0.value.count <= commands[$0.key]?.count ?? 0 })

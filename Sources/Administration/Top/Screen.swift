@@ -1,18 +1,18 @@
 import Client
 import Glibc
 
-/// The terminal's alternate screen, with keys that count at once and are not echoed.
+/// The terminal's alternate screen, with unbuffered keyboard input and no echo.
 struct Screen {
-    /// How the keyboard was; nil where input is no terminal.
+    /// The original terminal modes; nil if standard input is not a terminal.
     private var saved: termios?
 
-    /// Enters it; nil where output goes to something else.
+    /// Switches to the alternate screen. Nil if standard output is not a capable terminal.
     init?() {
         guard Console.isTerminal, Console.terminal != "dumb" else { return nil }
         var modes = termios()
         if tcgetattr(STDIN_FILENO, &modes) == 0 {
             saved = modes
-            // Without ISIG no key ends or suspends the process before the terminal is set back.
+            // Clear ISIG so that no key can kill or suspend the process before the terminal is restored.
             modes.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
             tcsetattr(STDIN_FILENO, TCSANOW, &modes)
         }
@@ -32,7 +32,7 @@ struct Screen {
         return read(STDIN_FILENO, &keys, keys.count) <= 0 || keys.contains(UInt8(ascii: "q")) || keys.contains(0x03)
     }
 
-    /// Replaces what is shown with as much as fits.
+    /// Redraws the screen, truncating lines to fit.
     func draw(_ lines: [TopView.Line]) {
         var size = winsize()
         let rows = ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_row > 0 ? Int(size.ws_row) : 24

@@ -2,7 +2,7 @@ import ArgumentParsing
 import Base
 import Client
 
-/// `kvctl top`: what the nodes do, again and again.
+/// `kvctl top`: a live view of the nodes' activity.
 struct TopCommand {
     static let interval = Option(
         "interval", default: 1.0, placeholder: "seconds", help: "Refresh interval.",
@@ -44,15 +44,15 @@ struct TopCommand {
             while monotonicNow() < next {
                 if stop.wait(until: min(next, monotonicNow() + .milliseconds(50))) || screen?.wasAskedToQuit == true { return }
             }
-            askAgain()
+            refreshStatus()
             view = measure()
             if screen != nil { continue }
             Console.output((values[Tool.json] ? view.json : view.lines.map { $0.text + "\n" }.joined()) + "\n")
         }
     }
 
-    /// All nodes that were seen are asked, so the view outlives the server that was named.
-    private mutating func askAgain() {
+    /// Queries every node seen so far, so that the view keeps working if the `--server` node goes down.
+    private mutating func refreshStatus() {
         if values[ifGiven: Tool.server] == nil, let local = try? ClusterStatus.chosen(values) {
             status = local
             return
@@ -63,7 +63,7 @@ struct TopCommand {
             // Another node may have taken the address.
             return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
         }
-        status = ClusterStatus(nodes).ofMembers()
+        status = ClusterStatus(nodes).matchingMembership()
     }
 
     private mutating func measure() -> TopView {

@@ -1,8 +1,8 @@
 import Client
 
-/// One view of `kvctl top`.
+/// One refresh of `kvctl top`.
 package struct TopView {
-    /// A line, coloured only after it is cut to the terminal's width.
+    /// A line of output. The colour is applied after the text is truncated to the terminal's width.
     package struct Line {
         package var text: String
         var colour: Colour?
@@ -10,7 +10,7 @@ package struct TopView {
 
     private let status: ClusterStatus
     private var rates: [Int: NodeCounters.Rates] = [:]
-    /// Of all nodes, the busiest first.
+    /// Summed over all nodes, busiest first.
     private let commands: [(key: String, value: NodeCounters.Calls)]
 
     /// Takes the counters at both ends of the interval, by node.
@@ -21,7 +21,7 @@ package struct TopView {
         commands = sums.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
     }
 
-    /// For people.
+    /// The view as text.
     package var lines: [Line] {
         var headline = status.leader.map { "node \($0.id) is the leader in term \($0.number("term") ?? 0)" } ?? "no leader"
         headline += ", \(status.nodes.count { $0.state == .running }) of \(status.nodes.count) nodes up"
@@ -31,7 +31,9 @@ package struct TopView {
             lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
         }
         let header = ["NODE", "ROLE", "CMD/S", "MEAN", "ERR/S", "CPU", "LAG", "CLIENTS", "KEYS", "DATA"]
-        add(TextTable(header, status.nodes.map(row)), status.nodes.map { $0.state != .running ? .red : $0.leads ? .green : nil })
+        add(
+            TextTable(header, status.nodes.map(row)),
+            status.nodes.map { $0.state != .running ? .red : $0.isLeader ? .green : nil })
         for node in status.nodes {
             for remark in [node.reason] + ["warning", "memory-warning", "access-warning"].compactMap({ node.text($0) })
             where !remark.isEmpty {
@@ -60,7 +62,7 @@ package struct TopView {
         return [grouped(calls.count), mean ?? "-", grouped(calls.errors)]
     }
 
-    /// In one line, for programs. What is not known is null.
+    /// The view as one line of JSON. Unknown values are null.
     package var json: String {
         func number(_ value: Double?) -> String { value.map { fixed($0, 2) } ?? "null" }
         func fields(_ calls: NodeCounters.Calls?) -> [(String, String)] {
@@ -74,7 +76,7 @@ package struct TopView {
             all.append(("cores", number(rates[node.id]?.processor)))
             all.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
             for name in ["role", "connected-clients", "keys", "used-memory", "warning", "memory-warning", "access-warning"] {
-                all.append((JSON.camelCase(name), JSON.value(node.figures.first { $0.name == name }?.value ?? .null)))
+                all.append((JSON.camelCase(name), JSON.value(node.fields.first { $0.name == name }?.value ?? .null)))
             }
             if !node.reason.isEmpty { all.append(("reason", JSON.string(node.reason))) }
             return JSON.object(all)

@@ -1,9 +1,9 @@
 import Base
 
-/// Counts durations in buckets whose width grows with the value: 128 to each power of two, so a value that is read back is
-/// off by less than 1 % (the idea of HdrHistogram). Recording costs a few instructions and no memory.
+/// A log-linear latency histogram, in the manner of HdrHistogram. With 128 buckets per power of two, the error is below 1 %.
+/// Recording takes a few instructions and does not allocate.
 package struct LatencyHistogram: Sendable {
-    /// Buckets to a power of two, as a power of two.
+    /// log2 of the number of buckets per power of two.
     private static let stepBits = 7
     private static let steps = 1 << stepBits
     /// Values up to about 73 minutes; longer ones are counted in the last bucket.
@@ -20,7 +20,7 @@ package struct LatencyHistogram: Sendable {
         buckets = [UInt32](repeating: 0, count: LatencyHistogram.bucket(of: LatencyHistogram.valueMax) + 1)
     }
 
-    /// Values below twice the steps have buckets of their own; above, a bucket is found by the highest bits.
+    /// Values below `2 * steps` get one bucket each. Larger values are bucketed by their highest bits.
     private static func bucket(of nanoseconds: UInt64) -> Int {
         let value = Swift.min(nanoseconds, valueMax)
         if value < UInt64(2 * steps) { return Int(value) }
@@ -44,7 +44,7 @@ package struct LatencyHistogram: Sendable {
         if nanoseconds > max { max = nanoseconds }
     }
 
-    /// The duration that `fraction` (0 to 1) of all do not exceed, in nanoseconds; 0 when nothing was recorded.
+    /// The percentile for `fraction` (0 to 1), in nanoseconds; 0 if the histogram is empty.
     package func percentile(_ fraction: Double) -> UInt64 {
         check(fraction >= 0 && fraction <= 1, "a percentile is a fraction from 0 to 1")
         if count == 0 { return 0 }

@@ -2,7 +2,7 @@ import ArgumentParsing
 import Base
 import RESP
 
-/// What a load generator asks for.
+/// The kind of requests that the load generator sends.
 package enum Workload: String, CaseIterable, ArgumentValue {
     /// SET of a random key.
     case set
@@ -17,18 +17,18 @@ package enum Workload: String, CaseIterable, ArgumentValue {
 
     static let transactionCommands = 5
 
-    /// Whether it reads keys that should be there.
+    /// Whether the workload reads keys, which should then be populated first.
     package var reads: Bool { self == .get || self == .mixed }
-    /// Replies that one request gets.
+    /// The number of replies per request.
     var replies: Int { self == .transaction ? Workload.transactionCommands + 2 : 1 }
 }
 
-/// How much of what is sent.
+/// The parameters of a benchmark load.
 package struct Load: Sendable {
     package var workload: Workload
     /// Connections.
     package var clients: Int
-    /// Requests on their way on one connection.
+    /// Requests in flight per connection.
     package var pipeline: Int
     /// Size of a value in bytes.
     package var valueBytes: Int
@@ -36,11 +36,11 @@ package struct Load: Sendable {
     package var keys: Int
     /// Share of GET in `mixed`, 0 to 1.
     package var readRatio: Double
-    /// Requests a second; nil for as many as are answered.
+    /// Requests per second; nil sends as fast as the server replies.
     package var rate: Double?
-    /// What the choice of keys is made from.
+    /// The random seed for keys and values.
     package var seed: UInt64
-    /// Whether keys are taken in order, each once, as for filling a server.
+    /// Whether to use each key once, in order, to populate a server.
     package var isSequential = false
 
     package init(
@@ -52,12 +52,12 @@ package struct Load: Sendable {
     }
 }
 
-/// Makes requests: whole requests are copied, only the digits of the key are written.
-struct RequestMaker {
+/// Encodes requests by copying a template and filling in the key's digits.
+struct RequestEncoder {
     /// A request with zeros where the key's digits go.
     private struct Template {
         let bytes: [UInt8]
-        /// Offset behind the last digit.
+        /// The offset after the last digit.
         let digitsEnd: Int
     }
 
@@ -75,9 +75,9 @@ struct RequestMaker {
         random = RandomGenerator(seed: load.seed)
         var value = [UInt8](repeating: 0, count: load.valueBytes)
         for index in value.indices { value[index] = 0x21 + UInt8(random.index(below: 94)) }
-        get = RequestMaker.template("GET", "key:", nil)
-        set = RequestMaker.template("SET", "key:", value)
-        incr = RequestMaker.template("INCR", "cnt:", nil)
+        get = RequestEncoder.template("GET", "key:", nil)
+        set = RequestEncoder.template("SET", "key:", value)
+        incr = RequestEncoder.template("INCR", "cnt:", nil)
         multi = Array("*1\r\n$5\r\nMULTI\r\n".utf8)
         exec = Array("*1\r\n$4\r\nEXEC\r\n".utf8)
     }
@@ -111,15 +111,15 @@ struct RequestMaker {
 
     @inline(__always)
     private mutating func append(_ template: Template, to output: ByteBuffer) {
-        let room = output.reserve(template.bytes.count)
-        template.bytes.withUnsafeBytes { room.copyMemory(from: $0) }
+        let destination = output.reserve(template.bytes.count)
+        template.bytes.withUnsafeBytes { destination.copyMemory(from: $0) }
         var key = nextKey
         if load.isSequential { nextKey += 1 } else { key = random.index(below: load.keys) }
         var position = template.digitsEnd
         while key > 0 {
             position -= 1
             let (rest, digit) = key.quotientAndRemainder(dividingBy: 10)
-            room[position] = 0x30 + UInt8(truncatingIfNeeded: digit)
+            destination[position] = 0x30 + UInt8(truncatingIfNeeded: digit)
             key = rest
         }
         output.commit(template.bytes.count)

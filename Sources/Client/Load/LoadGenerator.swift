@@ -12,9 +12,9 @@ package enum RoundEnd {
     case requests(Int)
 }
 
-/// What one round measured.
+/// The measurements of one round.
 package struct RoundResult {
-    /// Replies that came in time.
+    /// Requests completed before the round ended.
     package var requests: UInt64 = 0
     /// From the first request to the end.
     var elapsed = Nanoseconds(0)
@@ -22,7 +22,7 @@ package struct RoundResult {
     /// Error replies, and the text of the first.
     package var errors: UInt64 = 0
     package var firstError = ""
-    /// Of a load with a rate: requests that were due and found no connection free until the end.
+    /// With a fixed rate: requests that were due but never sent, because no connection was free.
     package var overdue: UInt64 = 0
 
     package var requestsPerSecond: Double {
@@ -30,11 +30,11 @@ package struct RoundResult {
     }
 }
 
-/// Loads servers from one thread: every connection sends a batch, waits for all its replies, sends the next. One `send` and
-/// one `recv` a batch, one wait for all that are ready.
+/// Generates load from one thread. Each connection sends a batch, waits for all its replies, and sends the next. That costs one
+/// `send` and one `recv` per batch, and one epoll wait for all ready connections.
 ///
-/// With a rate, batches are sent when they are due, and a reply's time counts from then: a server that stands still is not spared the
-/// requests that come meanwhile.
+/// With a fixed rate, latency is measured from when a batch was due. This avoids coordinated omission: a stalled server is
+/// charged for the requests that would have arrived during the stall.
 package final class LoadGenerator {
     /// One connection's state.
     private struct Client {
@@ -43,41 +43,41 @@ package final class LoadGenerator {
         let input = ByteBuffer(capacity: 16 << 10)
         let output = ByteBuffer(capacity: 4 << 10)
         var scanner = ReplyScanner()
-        /// Replies still to come of the batch.
+        /// Outstanding replies of the current batch.
         var pending = 0
         /// When the batch was sent, in nanoseconds.
         var startedAt: UInt64 = 0
-        /// Whether the socket was full, so that epoll watches for room.
+        /// Whether the socket's send buffer was full, so that epoll is watching for writability.
         var isBlocked = false
     }
 
     private let load: Load
-    /// Replies to each request.
+    /// The number of replies per request.
     private let replies: Int
-    private var maker: RequestMaker
+    private var encoder: RequestEncoder
     private let epoll: Int32
-    /// A plain array in memory of its own: the loop changes one element at a time, without copies.
+    /// Manually allocated, so that the loop can mutate elements in place without copies.
     private let clients: UnsafeMutablePointer<Client>
     private var clientCount = 0
     private var result = RoundResult()
-    /// Connections with a batch on its way.
+    /// The number of connections with a batch in flight.
     private var busy = 0
     /// Requests that may still be sent.
     private var left = Int.max
     private var isEnding = false
-    /// When requests are due; nil when each follows the last one's reply.
+    /// The schedule for a fixed rate; nil if each batch follows the previous one's replies.
     private var pace: Pace?
     /// Connections that wait for a request to be due.
     private var idle: [Int] = []
 
-    /// Connects all clients, to the addresses in turn.
+    /// Opens all connections, round-robin over the addresses.
     package init(_ load: Load, to addresses: [Address]) throws(Failure) {
         check(
             !addresses.isEmpty && load.clients > 0 && load.pipeline > 0 && load.keys > 0, "a load needs servers, clients and keys"
         )
         self.load = load
         replies = load.workload.replies
-        maker = RequestMaker(load)
+        encoder = RequestEncoder(load)
         clients = .allocate(capacity: load.clients)
         epoll = epoll_create1(0)
         if epoll < 0 { throw .system("can't create an epoll instance") }
@@ -103,10 +103,10 @@ package final class LoadGenerator {
         return epoll_ctl(epoll, operation, clients[index].stream.descriptor, &event) == 0
     }
 
-    /// Runs one round to its end; all replies have come when it returns.
+    /// Runs one round. No reply is outstanding when it returns.
     ///
-    /// - Parameter progress: called some times a second with what was measured so far.
-    /// - Throws: when a server closes a connection, or falls silent for ten seconds.
+    /// - Parameter progress: called a few times per second with the results so far.
+    /// - Throws: if a server closes a connection or sends nothing for ten seconds.
     package func run(until end: RoundEnd, progress: (RoundResult) -> Void) throws(Failure) -> RoundResult {
         result = RoundResult()
         isEnding = false
@@ -118,7 +118,7 @@ package final class LoadGenerator {
         case .requests(let count): left = count
         }
         pace = load.rate.map { Pace(requestsPerSecond: $0, start: start) }
-        for index in 0..<clientCount { try goOn(index) }
+        for index in 0..<clientCount { try scheduleNext(index) }
         let events = UnsafeMutablePointer<epoll_event>.allocate(capacity: 256)
         defer { events.deallocate() }
         var nextProgress = start + .milliseconds(200)
@@ -153,7 +153,7 @@ package final class LoadGenerator {
         return result
     }
 
-    /// Waits for replies, and until the next requests are due.
+    /// Waits for replies, at most until the next requests are due.
     private func wait(_ events: UnsafeMutablePointer<epoll_event>, _ most: Int32) -> Int32 {
         guard let pace, !idle.isEmpty, !isEnding else { return epoll_wait(epoll, events, most, 100) }
         let (now, next) = (monotonicNow(), pace.time(of: pace.sent))
@@ -163,13 +163,13 @@ package final class LoadGenerator {
         return epoll_wait(epoll, events, most, Int32((nanoseconds + 999_999) / 1_000_000))
     }
 
-    /// Lets a client that waits for nothing send, now or when requests are due.
-    private func goOn(_ index: Int) throws(Failure) {
+    /// Sends an idle connection's next batch or, with a fixed rate, parks the connection until one is due.
+    private func scheduleNext(_ index: Int) throws(Failure) {
         if pace == nil { return try sendBatch(index, load.pipeline, since: monotonicNow()) }
         idle.append(index)
     }
 
-    /// Sends what is due as far as there are connections free.
+    /// Sends the due requests on as many idle connections as there are.
     private func sendDue(_ now: Instant) throws(Failure) {
         guard var pace, !isEnding else { return }
         let due = pace.due(at: now)
@@ -182,13 +182,13 @@ package final class LoadGenerator {
         }
     }
 
-    /// Sends the next batch of a client that waits for nothing.
+    /// Sends the next batch on an idle connection.
     private func sendBatch(_ index: Int, _ wanted: Int, since start: Instant) throws(Failure) {
         check(clients[index].pending == 0, "a client sends a batch when the last one is answered")
         let count = min(wanted, left)
         if isEnding || count == 0 { return }
         if left != Int.max { left -= count }
-        maker.append(count, to: clients[index].output)
+        encoder.append(count, to: clients[index].output)
         clients[index].pending = count * replies
         clients[index].startedAt = start.nanoseconds
         busy += 1
@@ -224,7 +224,7 @@ package final class LoadGenerator {
         case .failed(let code): throw .system("lost a connection to \(client.pointee.address)", code)
         case .refused(let reason): throw Failure("TLS with \(client.pointee.address) failed: \(reason)")
         }
-        // A message of TLS itself.
+        // The bytes were a TLS message without application data.
         if input.isEmpty { return }
         let latency = monotonicNow().nanoseconds - client.pointee.startedAt
         var position = 0
@@ -249,7 +249,7 @@ package final class LoadGenerator {
         input.consume(position)
         if client.pointee.pending == 0 {
             busy -= 1
-            try goOn(index)
+            try scheduleNext(index)
         }
     }
 

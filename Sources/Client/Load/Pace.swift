@@ -1,8 +1,8 @@
 import Base
 
-/// When the requests of a load with a rate are due: in groups, a millisecond apart.
+/// The schedule of a fixed-rate load. Requests become due in groups, one millisecond apart.
 package struct Pace: Equatable, Sendable {
-    /// Between two groups.
+    /// The time between two groups.
     package static let interval = Nanoseconds.milliseconds(1)
     private let requestsPerInterval: Double
     private let start: Instant
@@ -16,13 +16,13 @@ package struct Pace: Equatable, Sendable {
         self.start = start
     }
 
-    /// Requests that are due by `now`, in all.
+    /// The total number of requests due by `now`.
     package func due(at now: Instant) -> UInt64 {
         let intervals = (now - start).rawValue / Pace.interval.rawValue
         return UInt64(Double(intervals) * requestsPerInterval)
     }
 
-    /// When the request with this number, from 0 on, is due.
+    /// When the request with this zero-based number is due.
     package func time(of request: UInt64) -> Instant {
         var interval = UInt64(Double(request + 1) / requestsPerInterval)
         // The division may be off by one either way.

@@ -2,12 +2,12 @@ import RESP
 
 /// Writes JSON (RFC 8259).
 package enum JSON {
-    /// An object from names and values that are JSON already.
+    /// An object from names and already encoded values.
     package static func object(_ fields: [(String, String)]) -> String {
         "{" + fields.map { string($0.0) + ":" + $0.1 }.joined(separator: ",") + "}"
     }
 
-    /// An array of values that are JSON already.
+    /// An array of already encoded values.
     package static func list(_ values: [String]) -> String { "[" + values.joined(separator: ",") + "]" }
 
     /// A string with its quotes.
@@ -29,7 +29,7 @@ package enum JSON {
         return out + "\""
     }
 
-    /// A number; null for what JSON has no number for.
+    /// A number, or null for NaN and infinity.
     package static func number(_ value: Double) -> String { value.isFinite ? formatDouble(value) : "null" }
 
     /// A simple reply as a value.
@@ -42,7 +42,7 @@ package enum JSON {
         }
     }
 
-    /// A reply with all that is in it. Names of a map are strings, whatever they are; attributes are left out.
+    /// A reply including its nested elements. Map keys become strings, and attributes are dropped.
     package static func document(_ reply: Reply) -> String {
         switch reply {
         case .array(let elements), .set(let elements), .push(let elements):

@@ -1,6 +1,6 @@
 import Storage
 
-/// What the log inspector finds, one line each.
+/// Formats the log inspector's records, one per line.
 package enum LogText {
     /// A line of the table.
     package static func line(_ record: InspectedRecord) -> String {
@@ -40,7 +40,7 @@ package enum LogText {
         }
     }
 
-    /// The same as an object of JSON in one line.
+    /// The record as one line of JSON.
     package static func json(_ record: InspectedRecord, adding more: [(String, String)] = []) -> String {
         let verdict: (String, String?) =
             switch record.verdict {

@@ -1,6 +1,6 @@
 import RESP
 
-/// A number with a fixed count of digits behind the point, rounded half up.
+/// Formats a number with a fixed count of decimals, rounding half up.
 package func fixed(_ value: Double, _ digits: Int) -> String {
     var scale = 1.0
     for _ in 0..<digits { scale *= 10 }
@@ -23,7 +23,7 @@ package func grouped(_ value: Double) -> String {
     return text
 }
 
-/// A number of bytes for people, in powers of 1024.
+/// A human-readable size in binary units.
 package func byteSize(_ count: Int64) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB"]
     var value = Double(count)

@@ -1,13 +1,13 @@
 import Base
 import RESP
 
-/// Replies in the words of redis-cli: for people (types, numbers, quotes) and for pipes (bare).
+/// Formats replies as redis-cli does: with types and quotes for a terminal, or raw for a pipe.
 package enum ReplyText {
-    // MARK: for people
+    // MARK: formatted
 
-    /// The reply with its types and with quoted strings; ends with a line end.
+    /// The reply with its types and quoted strings, ending in a newline.
     ///
-    /// - Parameter prefix: what stands before every line of a nested list but its first.
+    /// - Parameter prefix: the indentation of every line of a nested list except the first.
     package static func formatted(_ reply: Reply, prefix: String = "") -> String {
         switch reply {
         case .simple(let bytes): return lossy(bytes) + "\n"
@@ -47,7 +47,7 @@ package enum ReplyText {
         for (index, pair) in pairs.enumerated() {
             text += (index == 0 ? "" : prefix) + padded(index + 1, width) + "# "
             text += formatted(pair.key, prefix: inner).dropLast() + " => "
-            // A list of more than one begins on a line of its own.
+            // A list of several elements starts on its own line.
             if itemCount(pair.value) > 1 { text += "\n" + inner }
             text += formatted(pair.value, prefix: inner)
         }
@@ -64,19 +64,19 @@ package enum ReplyText {
         return String(repeating: " ", count: max(0, width - digits.count)) + digits
     }
 
-    /// Text for a line: as it is, repaired where it is no UTF-8.
+    /// Decodes UTF-8, replacing invalid sequences.
     private static func lossy(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
-    /// Bytes between quotes: line ends, quotes and what is not printable ASCII as escapes.
+    /// Quotes bytes, escaping quotes and anything that is not printable ASCII.
     package static func quoted(_ bytes: [UInt8]) -> String {
         let text = ByteBuffer(capacity: bytes.count + 2)
         bytes.withView { text.append(quoted: $0) }
         return text.view.text
     }
 
-    // MARK: for pipes
+    // MARK: raw
 
-    /// The reply's bytes, lists one element a line; ends with a line end.
+    /// The reply's bytes, with one list element per line, ending in a newline.
     package static func raw(_ reply: Reply) -> [UInt8] {
         var bytes: [UInt8] = []
         appendRaw(reply, to: &bytes)
@@ -107,7 +107,7 @@ package enum ReplyText {
         }
     }
 
-    /// Commands whose reply is a text for people, which even a terminal gets bare.
+    /// Whether the command replies with human-readable text, which is printed raw even on a terminal.
     package static func isText(_ words: [String]) -> Bool {
         let first = words.first?.lowercased() ?? ""
         let second = words.count > 1 ? words[1].lowercased() : ""

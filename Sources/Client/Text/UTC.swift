@@ -1,6 +1,6 @@
 import Glibc
 
-/// Moments as texts, in coordinated universal time.
+/// Formats Unix times in UTC.
 package enum UTC {
     /// "2026-11-21 15:04:05.678".
     package static func text(milliseconds: Int64) -> String {
@@ -10,7 +10,7 @@ package enum UTC {
             + "\(padded(time.hour)):\(padded(time.minute)):\(padded(time.second)).\(padded(Int(thousandths), 3))"
     }
 
-    /// "20261121T150405Z": sorts as the moments do, and fits into a file name.
+    /// "20261121T150405Z": sorts chronologically and is safe in a file name.
     package static func name(milliseconds: Int64) -> String {
         let time = fields(milliseconds)
         return padded(time.year, 4) + padded(time.month) + padded(time.day) + "T" + padded(time.hour) + padded(time.minute)

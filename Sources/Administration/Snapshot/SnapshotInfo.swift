@@ -1,18 +1,18 @@
 import RESP
 
-/// What a node says of a snapshot: the reply of KV.SNAPSHOT STATUS, or an element of LIST's.
-package struct SnapshotFacts: Equatable, Sendable {
+/// One node's view of a snapshot: the reply to KV.SNAPSHOT STATUS, or one element of KV.SNAPSHOT LIST.
+package struct SnapshotInfo: Equatable, Sendable {
     package var id = ""
-    /// "open", "complete", "partial", "aborted", "unknown"; "stored" of an earlier run of the node.
+    /// "open", "complete", "partial", "aborted" or "unknown"; "stored" for a snapshot from before the node's last restart.
     package var state = ""
     package var isStrict = false
-    /// Of the node's own part: "none", "recording", "stored".
+    /// The state of this node's part: "none", "recording" or "stored".
     package var part = ""
-    /// Sizes of the node's files; 0 where there is none.
+    /// The sizes of the node's files; 0 for a file that does not exist.
     package var partBytes = 0
     package var manifestBytes = 0
     package var inFlight = 0
-    /// On the node that began it, when it is over: whose parts there are, and who is missing.
+    /// The nodes with and without a part. Only the initiator reports these, once the snapshot has finished.
     package var parts: [Int] = []
     package var missing: [Missing] = []
 
@@ -27,9 +27,9 @@ package struct SnapshotFacts: Equatable, Sendable {
         }
     }
 
-    /// Nil when the reply is something else.
+    /// Nil if the reply has another shape.
     package init?(_ reply: Reply) {
-        guard let fields = SnapshotFacts.fields(reply), let id = fields["id"]?.text, let state = fields["state"]?.text else {
+        guard let fields = SnapshotInfo.fields(reply), let id = fields["id"]?.text, let state = fields["state"]?.text else {
             return nil
         }
         func number(_ name: String) -> Int { if case .integer(let value)? = fields[name] { Int(value) } else { 0 } }
@@ -40,10 +40,10 @@ package struct SnapshotFacts: Equatable, Sendable {
         partBytes = number("part-bytes")
         manifestBytes = number("manifest-bytes")
         inFlight = number("in-flight")
-        parts = (fields["parts"]?.elements ?? []).compactMap { SnapshotFacts.node($0) }
+        parts = (fields["parts"]?.elements ?? []).compactMap { SnapshotInfo.node($0) }
         missing = (fields["missing"]?.elements ?? []).compactMap { item in
-            SnapshotFacts.node(item).map {
-                Missing(node: $0, reason: SnapshotFacts.fields(item)?["reason"]?.text ?? "no reason is given")
+            SnapshotInfo.node(item).map {
+                Missing(node: $0, reason: SnapshotInfo.fields(item)?["reason"]?.text ?? "no reason is given")
             }
         }
     }
@@ -63,7 +63,7 @@ package struct SnapshotFacts: Equatable, Sendable {
         return fields
     }
 
-    /// Who is missing and why, in one line; of a partial snapshot that lacks nobody a channel is not exact.
+    /// The missing nodes and reasons on one line. A partial snapshot with no missing node has an incompletely recorded channel.
     package static func text(_ missing: [Missing]) -> String {
         missing.isEmpty
             ? "no parts, but some in-flight frames are unknown"

@@ -2,8 +2,8 @@ import Base
 import Database
 import Node
 
-/// The figures of one node in a snapshot, as `show` and `diff` print them.
-package struct SnapshotFigures: Equatable, Sendable {
+/// One node's state in a snapshot, as printed by `show` and `diff`.
+package struct SnapshotNodeSummary: Equatable, Sendable {
     package var node: Int
     package var run: UInt64
     package var role: String
@@ -11,7 +11,7 @@ package struct SnapshotFigures: Equatable, Sendable {
     package var commit: UInt64
     package var applied: UInt64
     package var keys: Int
-    /// Of keys, values and deadlines.
+    /// A digest of the keys, values and expiry times.
     package var digest: String
 
     package init(
@@ -34,7 +34,7 @@ package struct SnapshotFigures: Equatable, Sendable {
             node: Int(state.run.node.rawValue), run: state.run.incarnation.rawValue, role: "\(state.role)",
             term: state.term.rawValue, commit: state.commitIndex.rawValue, applied: state.appliedIndex.rawValue,
             keys: (0..<Execution.databases).reduce(0) { $0 + file.machine.keyCount($1) },
-            digest: SnapshotFigures.text(digest))
+            digest: SnapshotNodeSummary.text(digest))
     }
 
     /// 32 hexadecimal digits.

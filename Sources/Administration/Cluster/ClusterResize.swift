@@ -3,9 +3,9 @@ import Base
 import Client
 import Glibc
 
-/// `kvctl cluster add` and `remove`: a local cluster gets larger and smaller while it works.
-enum ClusterGrowth {
-    /// `add`: a node more, on the next free ports.
+/// `kvctl cluster add` and `remove`: resize a running local cluster.
+enum ClusterResize {
+    /// `add`: starts one more node on the next free ports.
     static func add(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         let server = try ClusterDirectory.serverPath()
@@ -27,7 +27,7 @@ enum ClusterGrowth {
         let isShown = !values[Tool.json]
         if isShown { Console.output("node \(id) started (pid \(process.id)) and is catching up as a learner…\n") }
         service = MemberService(of: cluster)
-        let votes = try service.waitForVote(of: id, seconds: values[Tool.wait], isShown: isShown)
+        let votes = try service.waitUntilVoter(of: id, seconds: values[Tool.wait], isShown: isShown)
         if values[Tool.json] {
             Console.output(
                 JSON.object([
@@ -42,7 +42,7 @@ enum ClusterGrowth {
         return 0
     }
 
-    /// `remove N`: for good. Its directory stays, and nobody needs it.
+    /// `remove N`: removes the node permanently. Its data directory is left for the operator to delete.
     static func remove(_ values: Values) throws(Failure) -> Int32 {
         let directory = ClusterDirectory(values[Tool.data])
         _ = try directory.file()
@@ -57,7 +57,7 @@ enum ClusterGrowth {
             throw .usage("node \(id) is the only node and can't be removed; to stop it, run 'kvctl cluster down'")
         }
         var service = MemberService(of: cluster)
-        // An earlier attempt may have come so far.
+        // An earlier attempt may have removed the member already.
         if try service.members().contains(where: { $0.id == id }) { try service.remove(id) }
         try forget(node, in: directory)
         if values[Tool.json] {
@@ -68,19 +68,19 @@ enum ClusterGrowth {
         return 0
     }
 
-    /// Takes a node that is no member any more out of the cluster's file. The caller holds the directory's lock.
+    /// Stops a removed node and drops it from `cluster.json`. The caller holds the directory's lock.
     static func forget(_ node: ClusterFile.Node, in directory: ClusterDirectory) throws(Failure) {
-        // It ends by itself when it hears of that; who does not hear is told.
+        // A node exits when it learns of its removal. If it has not exited in time, send it SIGTERM.
         let deadline = monotonicNow() + .milliseconds(3000)
         while directory.process(of: node) != nil, monotonicNow() < deadline { poll(nil, 0, 20) }
         if directory.process(of: node) != nil { _ = ClusterCommands.stop(directory, [node]) }
         var cluster = try directory.file()
         cluster.nodes.removeAll { $0.id == node.id }
-        // A file without nodes can't be read. The last one stays in it when the whole cluster has moved elsewhere.
+        // A file without nodes is invalid, so keep the last node even if the whole cluster has moved to other machines.
         if !cluster.nodes.isEmpty { try directory.write(cluster) }
     }
 
-    /// The next ports that no node has and nobody listens on.
+    /// The next client and peer ports that are neither assigned to a node nor in use.
     private static func freeAddresses(_ cluster: ClusterFile) throws(Failure) -> (client: Address, peer: Address) {
         let taken = Set(cluster.nodes.flatMap { [$0.client.port, $0.peer.port] })
         func next(_ ports: [UInt16], besides other: UInt16?) throws(Failure) -> Address {

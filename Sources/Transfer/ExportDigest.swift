@@ -1,19 +1,18 @@
 import Base
 import Database
 
-/// What an exported file is to hold, in short: gathered while it is written, and again from the file itself. So nobody gets a file that can't
-/// be loaded.
-struct ExportProof: Equatable {
+/// A digest of an export's content. It is computed while writing and again from the finished file, so that an export never
+/// produces a file that can't be loaded.
+struct ExportDigest: Equatable {
     private var keys = 0
     private var libraries = 0
     private var digest: UInt64 = 0
 
-    /// Nothing yet.
     init() {}
 
-    /// Reads a whole file: every value is decoded, and the checksum compared.
+    /// Computes the digest of a file, decoding every value and verifying the checksum.
     ///
-    /// - Throws: what is wrong with it, and where.
+    /// - Throws: an error with the offset of the damage.
     init(reading file: ByteView) throws(RDBFileError) {
         var reader = try RDBFileReader(file)
         while true {
@@ -32,13 +31,13 @@ struct ExportProof: Equatable {
         }
     }
 
-    /// Adds a library of functions.
+    /// Adds a function library.
     mutating func add(library source: ByteView) {
         libraries += 1
         digest = hash(source, seed: digest)
     }
 
-    /// Adds a key. Their order counts.
+    /// Adds a key. The order of keys affects the digest.
     mutating func add(_ name: ByteView, type: UInt16, _ value: ByteView, deadline: Int64?, database: Int) {
         keys += 1
         let numbers = [Int64(type), deadline ?? -1, Int64(database), Int64(name.count)]
