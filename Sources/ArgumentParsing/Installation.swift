@@ -12,16 +12,17 @@ package struct Installation: Sendable {
     }
 
     /// The valid values of `--generate`.
-    var kinds: [String] { ["man", "bash", "zsh", "fish"] + (configuration == nil ? [] : ["config"]) }
+    var kinds: [String] { ["man", "markdown", "bash", "zsh", "fish"] + (configuration == nil ? [] : ["config"]) }
 
     var help: String {
-        "Print the man page (man) or shell completions (bash, zsh, fish)"
+        "Print the man page (man), the option reference (markdown) or shell completions (bash, zsh, fish)"
             + (configuration == nil ? "." : ", or a configuration file with every option (config).")
     }
 
     func generated<Action>(_ kind: String?, for tool: ToolCommand<Action>) throws(Interruption) -> String {
         switch (kind, configuration) {
         case ("man", _): ManualPage.text(tool, self)
+        case ("markdown", _): MarkdownReference.text(tool, self)
         case ("bash", _): Completion.bash(tool.name)
         case ("zsh", _): Completion.zsh(tool.name)
         case ("fish", _): Completion.fish(tool.name)

@@ -69,6 +69,40 @@ import Testing
         #expect(text(parse([], ["--generate", "man"])).contains("\\fB\\-s, \\-\\-secret <secret>\\fR\n\\&.A \\e password.\n"))
     }
 
+    @Test func theMarkdownReferenceListsCommandsOptionsAndDefaults() {
+        let go = ToolCommand(
+            "go", abstract: "Goes to a|b.", discussion: "Use <b>.\n\n    tool go *", declares: [id, speed],
+            unusedOptions: [.rejected(secret, "no")], action: 0)
+        let group = ToolCommand("group", abstract: "Groups.", declares: [quiet], subcommands: [go])
+        let tool = ToolCommand("tool", abstract: "Works.", declares: [secret], subcommands: [group]).installed(Installation())
+        let page = text(tool.parse(["--generate", "markdown"]))
+        #expect(page.hasPrefix("## tool\n\nWorks.\n") && page.contains(#"| `-s, --secret <secret>` |  | .A \\ password. |"#))
+        #expect(
+            page.hasSuffix(
+                #"""
+                ### tool group go
+
+                Goes to a\|b.
+
+                ```
+                tool group go [--quiet] [--speed <speed>] --id <id>
+                ```
+
+                Use \<b>.
+
+                    tool go *
+
+                | Option | Default | Description |
+                |---|---|---|
+                | `--quiet` |  | Say nothing. |
+                | `--id <id>` | required | Who it is. |
+                | `--speed <speed>` | `slow` | How fast. Values: `slow`, `quick`. |
+
+                Does not take `--secret`.
+
+                """#), "\(page)")
+    }
+
     @Test(arguments: [
         ("", "go"), ("-s go g", "go"), ("go --s", "--speed"), ("--s", "--secret"), ("go --speed ", "slow quick"), ("-s ", ""),
         ("other ", ""), ("go -- --", ""), ("help ", "go"), ("--generate z", "zsh"),
