@@ -1,16 +1,16 @@
-"""The examples of docs/guides/failover.md, as they stand there, used by several threads at once."""
+"""The examples of docs/guides/failover.md and subscriptions.md, unmodified, run by several threads at once."""
 # Needs BLMOVE MULTI WATCH KV.ONCE CL.THROTTLE
 import socket, sys, threading
 
 from tour import examples, expect, failover, hang, store, until
 
-example = examples("failover.md")
+example = examples("failover.md") | examples("subscriptions.md")
 done, refused, tokens, mails, problems = [], [], [], [], []
 
 
 def producer(day):
     for job in range(100):
-        example["order"](f"{day}-{job}")
+        example["enqueue"](f"{day}-{job}")
 
 
 def worker(day, name):
@@ -22,7 +22,7 @@ def customer(day, first):
     for request in range(first, 50, 4):
         for _ in range(2):
             example["count"]("ada", f"request-{day}-{request}", 3)
-            example["move"](f"move-{day}-{request}", 1, "purse:ada", "purse:bob")
+            example["transfer"](f"move-{day}-{request}", 1, "purse:ada", "purse:bob")
             try:
                 example["charge"]("ada", f"request-{day}-{request}", 7)
             except PermissionError:
@@ -79,7 +79,7 @@ until("the mails are there", lambda: len(set(mails)) >= 200, seconds=20)
 expect("mails", set(mails), {("mails", f"{day}-{number}") for day in (1, 2) for number in range(100)})
 
 client.rpush("jobs:worker9", "begun")
-example["give_back"]("worker9")
+example["requeue"]("worker9")
 example["work"]("worker1", done.append)
 expect("what a worker had begun that never returns", done[-1], "begun")
 expect("logins", [example["may_log_in"]("eve") for _ in range(7)], [True] * 5 + [False] * 2)
@@ -104,12 +104,12 @@ expect("loads", loads, ["ada"])
 # A script makes all nodes answer BUSY.
 with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as endless:
     endless.sendall(b'EVAL "while true do end" 0\r\n')
-    until("the cache knows that it is not told", lambda: not example["told"].is_set(), seconds=20)
+    until("the cache knows that it is not told", lambda: not example["tracking"].is_set(), seconds=20)
     client.script_kill()
 client.publish("mails", "late")
 client.set("profile:ada", "third")
 until("the subscriber goes on", lambda: ("mails", "late") in mails, seconds=20)
-until("the cache goes on", lambda: example["told"].is_set() and example["profile"]("ada", str) == "third", seconds=20)
+until("the cache goes on", lambda: example["tracking"].is_set() and example["profile"]("ada", str) == "third", seconds=20)
 
 
 def refuse(listener, error):

@@ -16,8 +16,8 @@ asked, bought, problems = [], [], []
 def customer():
     try:
         for _ in range(25):
-            asked.append(example["may_ask"]("ada", 20, 3600))
-            example["change"]("number", lambda before: int(before) + 1)
+            asked.append(example["allow"]("ada", 20, 3600))
+            example["update"]("number", lambda before: int(before) + 1)
             bought.append(example["buy"](chair=2, table=1))
     except Exception as problem:
         problems.append(repr(problem))
@@ -38,6 +38,6 @@ expect("number", client.get("number"), "200")
 expect("sold, and what is left", (sum(bought), client.fcall_ro("left", 1, "stock:chair"), client.get("stock:table")), (30, 40, "0"))
 
 # The window is over for who asked first.
-expect("two in a second", [example["may_ask"]("eve", 2, 1) for _ in range(3)], [True, True, False])
-until("eve may ask again", lambda: example["may_ask"]("eve", 2, 1), seconds=5)
+expect("two in a second", [example["allow"]("eve", 2, 1) for _ in range(3)], [True, True, False])
+until("eve may ask again", lambda: example["allow"]("eve", 2, 1), seconds=5)
 print("a rate limiter, a compare-and-set and a library of functions")

@@ -257,7 +257,7 @@ package struct CommandFamily: Sendable {
                 """,
             notes: [
                 "**KV.ONCE.** Behind MULTI, `KV.ONCE id EXEC` carries out the whole transaction once. Ids are remembered for a while",
-                "([limits](../limits.md)); [programs](../../guides/failover.md#programs-that-come-through-it) that use it.", "",
+                "([limits](../limits.md)); [programs](../../guides/failover.md#application-patterns) that use it.", "",
                 "**KV.SUBSCRIBE.** The messages of a channel are numbered: 1, 2, 3 and so on. The fourth element of the reply is the number, the",
                 "*offset*, of the first message that comes. Messages look as SUBSCRIBE's and don't carry theirs: count on from there. After a break ask",
                 "`FROM` the one behind the last that was dealt with; then nothing is missed, and nothing comes twice. `FROM 0` begins with the oldest that is",
