@@ -1,9 +1,9 @@
-// Commands: what each command is, and what it does to the data.
+// Commands: the definition and the implementation of every command.
 //
-// Owns the definitions of all commands (`Table/`: syntax, arity, flags, keys) and the bodies of those that read or change data, a folder
-// for each family. LPOS is defined in `ListCommands+Table`, and its body is in `ListCommands+Search`. Those of scripts are in `Scripting`.
+// Each family has a folder. A file lists the `CommandDefinition`s of its commands (syntax, arity, flags, keys) above their bodies: LPOS is
+// declared and implemented in `ListCommands+Search`. The script and function commands are in `Scripting`.
 //
-// It never keeps anything: a body is a function of an `Execution` (module `Database`). `Database` and `Node` don't import it, programs give
-// them `CommandTable.standard`; so a change of a body compiles this module alone (docs/decisions/0058-modules-side-by-side.md).
+// The module has no state: a body is a function of an `Execution` (module `Database`). `Database` and `Node` don't import it. Programs pass
+// them `CommandTable.standard`, so changing a body recompiles only this module (docs/decisions/0058-modules-side-by-side.md).
 //
 // Start with `CommandTable+Families`, then `StringCommands`.

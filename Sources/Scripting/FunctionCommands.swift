@@ -4,8 +4,82 @@ import RESP
 
 /// FCALL and FUNCTION.
 extension ScriptingCommands {
-    static func functionCall(_ execution: Execution) { call(execution, isReadOnly: false) }
-    static func functionCallReadOnly(_ execution: Execution) { call(execution, isReadOnly: true) }
+    static let functionDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "fcall", "function numkeys:i [key:k...] [arg...]",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "7.0.0",
+            complexity: "Depends on the function.", summary: "Calls a function of a library.", kind: .functionCall,
+            body: .write(functionCall, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "fcall_ro", "function numkeys:i [key:k...] [arg...]",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            complexity: "Depends on the function.", summary: "Calls a function that only reads.", kind: .functionCall,
+            body: .read(functionCallReadOnly, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "function", arity: -2, [], group: .scripting, since: "7.0.0", complexity: "Depends on the subcommand.",
+            summary: "Commands about libraries of functions.",
+            subcommands: [
+                CommandDefinition(
+                    "delete", "library-name",
+                    arity: 3, [.write, .noScript], [.scripting], group: .scripting, since: "7.0.0", complexity: "O(1)",
+                    summary: "Deletes a library and its functions.",
+                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+                    body: .write(functionDelete, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "dump", arity: 2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(N) for N libraries",
+                    summary: "Returns all libraries, for FUNCTION RESTORE.",
+                    body: .read(functionDump, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "flush", "[ASYNC | SYNC]",
+                    arity: -2, [.write, .noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(N) for N libraries",
+                    summary: "Deletes all libraries.",
+                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+                    body: .write(functionFlush, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], [.scripting], group: .scripting, since: "7.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(functionHelp, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(1)",
+                    summary: "Ends the function at work, if it has written nothing.",
+                    tips: ["request_policy:all_shards", "response_policy:one_succeeded"], kind: .functionKill,
+                    body: .read(functionKill, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "list", "[LIBRARYNAME library-name-pattern] [WITHCODE]",
+                    arity: -2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(N) for N functions",
+                    summary: "Tells which libraries and functions there are.",
+                    tips: ["nondeterministic_output_order"],
+                    body: .read(functionList, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "load", "[REPLACE] function-code",
+                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(1) for what it runs",
+                    summary: "Loads a library of functions.",
+                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+                    body: .write(functionLoad, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "restore", "serialized-value [FLUSH | APPEND | REPLACE]",
+                    arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(N) for N libraries",
+                    summary: "Loads what FUNCTION DUMP returned.",
+                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+                    body: .write(functionRestore, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "stats", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
+                    complexity: "O(1)",
+                    summary: "Tells how many libraries and functions there are.",
+                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
+                    kind: .functionStats,
+                    body: .read(functionStats, reply: .replicated, work: .argumentsAndReply)),
+            ]),
+    ]
+
+    private static func functionCall(_ execution: Execution) { call(execution, isReadOnly: false) }
+    private static func functionCallReadOnly(_ execution: Execution) { call(execution, isReadOnly: true) }
 
     private static func call(_ execution: Execution, isReadOnly: Bool) {
         let (arguments, reply) = (execution.arguments, execution.reply)
@@ -22,7 +96,7 @@ extension ScriptingCommands {
     // MARK: libraries
 
     /// FUNCTION LOAD [REPLACE] code
-    static func functionLoad(_ execution: Execution) {
+    private static func functionLoad(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         var replaces = false
         for index in 2..<arguments.count - 1 {
@@ -76,13 +150,13 @@ extension ScriptingCommands {
         source.withView { engine.host.execution.keepLibrary(library.name, $0) }
     }
 
-    static func functionDelete(_ execution: Execution) {
+    private static func functionDelete(_ execution: Execution) {
         let name = execution.arguments[2].array
         if !execution.forgetLibrary(name) { return execution.reply.error("ERR Library not found") }
         execution.reply.ok()
     }
 
-    static func functionFlush(_ execution: Execution) {
+    private static func functionFlush(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 {
             return CommandTable.subcommandSyntaxError(container: "FUNCTION", arguments[1], execution.reply)
@@ -94,7 +168,7 @@ extension ScriptingCommands {
         execution.reply.ok()
     }
 
-    static func functionList(_ execution: Execution) {
+    private static func functionList(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         var (withCode, pattern, index) = (false, ByteView?.none, 2)
         while index < arguments.count {
@@ -151,7 +225,7 @@ extension ScriptingCommands {
     }
 
     /// FUNCTION STATS: no function is at work when this is carried out.
-    static func functionStats(_ execution: Execution) {
+    private static func functionStats(_ execution: Execution) {
         let libraries = engine(of: execution).loadedLibraries()
         let reply = execution.reply
         reply.map(2)
@@ -169,7 +243,7 @@ extension ScriptingCommands {
 
     // MARK: DUMP and RESTORE
 
-    static func functionDump(_ execution: Execution) {
+    private static func functionDump(_ execution: Execution) {
         let payload = ByteBuffer(capacity: 256)
         for name in execution.libraryNames() {
             payload.append(byte: RDBFormat.library)
@@ -179,7 +253,7 @@ extension ScriptingCommands {
         execution.reply.bulk(payload.view)
     }
 
-    static func functionRestore(_ execution: Execution) {
+    private static func functionRestore(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         if arguments.count > 4 { return CommandTable.subcommandSyntaxError(container: "FUNCTION", arguments[1], reply) }
         let policy = arguments.count == 4 ? arguments[3].text.lowercased() : "append"
@@ -232,9 +306,11 @@ extension ScriptingCommands {
         }
     }
 
-    static func functionKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
+    private static func functionKill(_ execution: Execution) {
+        execution.reply.error("NOTBUSY No scripts in execution right now.")
+    }
 
-    static func functionHelp(_ execution: Execution) {
+    private static func functionHelp(_ execution: Execution) {
         CommandHelp.reply(
             "FUNCTION",
             [

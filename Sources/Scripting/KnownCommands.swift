@@ -32,9 +32,11 @@ final class KnownCommands {
         return slot.command
     }
 
-    /// Notes a command with a body. One whose name is long, or that has subcommands, isn't found.
+    /// Caches a command that has a body. Long names, subcommands and node-specific commands are not cached: a hit skips their checks.
     func note(_ name: ByteView, _ command: Command) {
-        guard let word = KnownCommands.word(name), command.words == 1, !command.isContainer else { return }
+        guard let word = KnownCommands.word(name), command.words == 1, !command.isContainer, !command.isNodeSpecific else {
+            return
+        }
         slots[KnownCommands.place(word)] = Slot(name: word, length: name.count, command: Unmanaged.passUnretained(command))
     }
 

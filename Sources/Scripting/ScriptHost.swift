@@ -21,7 +21,6 @@ final class ScriptHost {
     private let reply = ByteBuffer(capacity: 256)
     private let writers: (two: ReplyWriter, three: ReplyWriter)
     private let known = KnownCommands()
-    private let works: [CommandWork]
     /// Instructions that the command at work counts as, beyond what PING does.
     private var commandCost = 0
     /// Whom a script on the way of reads asks for INFO and the like.
@@ -37,7 +36,6 @@ final class ScriptHost {
     init(_ execution: Execution, _ names: LuaNames) {
         self.execution = execution
         self.names = names
-        works = CommandWork.map(execution.table)
         writers = (ReplyWriter(reply, version: .two), ReplyWriter(reply, version: .three))
     }
 
@@ -191,34 +189,32 @@ final class ScriptHost {
         case .unknownCommand, .unknownSubcommand: return "ERR Unknown Redis command called from script"
         }
         if command.flags.contains(.noScript)
-            || execution.clusterVersion < .second && ScriptHost.refusedByEarlierReleases.contains(command.fullName)
+            || execution.clusterVersion < .second && command.definition.traits.contains(.noScriptInVersion1)
         {
             return "ERR This Redis command is not allowed from script"
         }
         if command.body != nil {
-            if command.words > 1 && !execution.isRead && command.isNodesOwn {
-                return Execution.notTheSame
-            }
+            if command.isNodeSpecific && !execution.isRead { return Execution.nodeSpecificError }
             known.note(arguments[0], command)
             return carryOut(command, execution)
         }
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return ScriptHost.onlyReads }
         let writer = version == .two ? writers.two : writers.three
-        switch command.fullName {
-        case "select": return select(writer)
-        case "ping" where arguments.count > 2 && execution.clusterVersion >= .third:
+        switch command.kind {
+        case .select: return select(writer)
+        case .ping where arguments.count > 2 && execution.clusterVersion >= .third:
             return "ERR wrong number of arguments for 'ping' command"
-        case "ping": arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
-        case "echo": writer.bulk(arguments[1])
-        case "wait": return wait(writer)
-        case "cluster|keyslot": writer.integer(KeySlot.of(arguments[2]))
-        case "asking", "readonly", "readwrite":
-            if execution.clusterVersion < .third { return Execution.notTheSame }
+        case .ping: arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
+        case .echo: writer.bulk(arguments[1])
+        case .wait: return wait(writer)
+        case .keySlot: writer.integer(KeySlot.of(arguments[2]))
+        case .clusterConnectionMode:
+            if execution.clusterVersion < .third { return Execution.nodeSpecificError }
             writer.ok()
         default:
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
-                return Execution.notTheSame
+                return Execution.nodeSpecificError
             }
             // INFO takes about as long as this.
             commandCost = 50_000
@@ -232,8 +228,8 @@ final class ScriptHost {
         if !execution.admits(command, arguments.views, inScriptThatWrote: hasWritten, writers.two) { return nil }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
-        let work = works[command.index]
-        execution.scriptMeter.work = work == .none ? 0 : work.before(command, arguments, execution)
+        let work: CommandWork = command.work
+        execution.scriptMeter.work = work == .argumentsAndReply ? 0 : work.before(command, arguments, execution)
         reply.limitGrowth(to: execution.budget.workBytes)
         execution.call(command, arguments.views, reply: version == .two ? writers.two : writers.three)
         if reply.endLimit() {
@@ -251,7 +247,7 @@ final class ScriptHost {
 
     /// Counts the work of the command that was carried out. Before version 3 it counts for the slice alone.
     private func count(_ kind: CommandWork, of command: Command, _ execution: Execution) {
-        if let less = kind.endedEarly(command, arguments, reply: reply.view) { execution.scriptMeter.work = less }
+        if let less = kind.endedEarly(arguments, reply: reply.view) { execution.scriptMeter.work = less }
         let type = reply.view[0]
         // SORT may fail at its last element, whereas LCS refuses what would take too long.
         if type != UInt8(ascii: "-") || kind != .pairsOfBytes {
@@ -269,10 +265,6 @@ final class ScriptHost {
         command.scope(of: arguments) == .write
             || execution.clusterVersion >= .third && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
-
-    private static let refusedByEarlierReleases: Set<String> = [
-        "blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "wait",
-    ]
 
     /// WAIT: how many nodes have something, each node knows by itself, and here all must have the same. So it is as if the timeout had passed.
     private func wait(_ writer: ReplyWriter) -> StaticString? {

@@ -2,11 +2,79 @@ import Base
 import Database
 import RESP
 
-extension ScriptingCommands {
-    static func eval(_ execution: Execution) { run(execution, isReadOnly: false) }
-    static func evalReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
-    static func evalHash(_ execution: Execution) { runKnown(execution, isReadOnly: false) }
-    static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
+package enum ScriptingCommands {
+    package static let definitions: [CommandDefinition] = .sorted(basicDefinitions, functionDefinitions)
+
+    static let runFlags: CommandFlags = [.noScript, .skipMonitor, .mayReplicate, .noMandatoryKeys, .stale]
+    static let readOnlyRunFlags: CommandFlags = [.noScript, .skipMonitor, .readonly, .noMandatoryKeys, .stale]
+    static let writtenKeys: [KeySpecification] = [.counted(2, [.readWrite, .access, .update])]
+    static let readKeys: [KeySpecification] = [.counted(2, [.readOnly, .access])]
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "eval", "script numkeys:i [key:k...] [arg...]",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "2.6.0",
+            complexity: "Depends on the script.", summary: "Runs a Lua script.", kind: .eval,
+            body: .write(eval, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "eval_ro", "script numkeys:i [key:k...] [arg...]",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            complexity: "Depends on the script.", summary: "Runs a Lua script that only reads.", kind: .eval,
+            body: .write(evalReadOnly, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "evalsha", "sha1 numkeys:i [key:k...] [arg...]",
+            arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "2.6.0",
+            complexity: "Depends on the script.", summary: "Runs a Lua script that is known, by its SHA-1.", kind: .evalSHA,
+            body: .write(evalHash, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "evalsha_ro", "sha1 numkeys:i [key:k...] [arg...]",
+            arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
+            complexity: "Depends on the script.", summary: "Runs a known Lua script that only reads, by its SHA-1.",
+            kind: .evalSHA,
+            body: .read(evalHashReadOnly, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "script", arity: -2, [], group: .scripting, since: "2.6.0", complexity: "Depends on the subcommand.",
+            summary: "Commands about scripts.",
+            subcommands: [
+                CommandDefinition(
+                    "debug", "(YES | SYNC | NO)",
+                    arity: 3, [.noScript], [.scripting], group: .scripting, since: "3.2.0", complexity: "O(1)",
+                    summary: "Turns the debugger of scripts off; there is none to be turned on.",
+                    body: .read(scriptDebug, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "exists", "sha1...",
+                    arity: -3, [.noScript], [.scripting], group: .scripting, since: "2.6.0",
+                    complexity: "O(N) for N scripts", summary: "Tells which scripts are known.",
+                    tips: ["request_policy:all_shards", "response_policy:agg_logical_and"],
+                    body: .read(scriptExists, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "flush", "[ASYNC | SYNC]",
+                    arity: -2, [.noScript], [.scripting], group: .scripting, since: "2.6.0",
+                    complexity: "O(N) for N scripts", summary: "Forgets all scripts.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"],
+                    body: .write(scriptFlush, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], [.scripting], group: .scripting, since: "5.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(scriptHelp, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "kill", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "2.6.0",
+                    complexity: "O(1)", summary: "Ends the script at work, if it has written nothing.",
+                    tips: ["request_policy:all_shards", "response_policy:one_succeeded"], kind: .scriptKill,
+                    body: .read(scriptKill, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "load", "script",
+                    arity: 3, [.noScript, .stale], [.scripting], group: .scripting, since: "2.6.0",
+                    complexity: "O(N) for N bytes of the script", summary: "Keeps a script for EVALSHA.",
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .scriptLoad,
+                    body: .write(scriptLoad, reply: .short, work: .argumentsAndReply)),
+            ]),
+    ]
+
+    private static func eval(_ execution: Execution) { run(execution, isReadOnly: false) }
+    private static func evalReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
+    private static func evalHash(_ execution: Execution) { runKnown(execution, isReadOnly: false) }
+    private static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
 
     /// How many of the words are keys; nil after the error was replied.
     private static func keyCount(_ execution: Execution) -> Int? {
@@ -81,7 +149,7 @@ extension ScriptingCommands {
 
     // MARK: SCRIPT
 
-    static func scriptLoad(_ execution: Execution) {
+    private static func scriptLoad(_ execution: Execution) {
         let source = execution.arguments[2]
         guard let hash = hash(of: source, execution) else { return }
         if engine(of: execution).script(hash, source, execution.reply) == nil { return }
@@ -92,7 +160,7 @@ extension ScriptingCommands {
         }
     }
 
-    static func scriptExists(_ execution: Execution) {
+    private static func scriptExists(_ execution: Execution) {
         let arguments = execution.arguments
         execution.reply.array(arguments.count - 2)
         for index in 2..<arguments.count {
@@ -101,7 +169,7 @@ extension ScriptingCommands {
         }
     }
 
-    static func scriptFlush(_ execution: Execution) {
+    private static func scriptFlush(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 || arguments.count == 3 && !Execution.isFlushMode(arguments[2]) {
             return execution.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
@@ -111,9 +179,9 @@ extension ScriptingCommands {
     }
 
     /// None is at work when this is carried out: the node answers beside one.
-    static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
+    private static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
 
-    static func scriptDebug(_ execution: Execution) {
+    private static func scriptDebug(_ execution: Execution) {
         let word = execution.arguments[2]
         if word.equalsIgnoringCase("no") { return execution.reply.ok() }
         if !word.equalsIgnoringCase("yes") && !word.equalsIgnoringCase("sync") {
@@ -122,7 +190,7 @@ extension ScriptingCommands {
         execution.reply.error("ERR there is no debugger for scripts; use SCRIPT DEBUG NO")
     }
 
-    static func scriptHelp(_ execution: Execution) {
+    private static func scriptHelp(_ execution: Execution) {
         CommandHelp.reply(
             "SCRIPT",
             [

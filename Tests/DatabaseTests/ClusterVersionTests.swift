@@ -10,10 +10,10 @@ import Testing
     private func definition(
         _ name: String, version: UInt8, arity: Int = 1, subcommands: [CommandDefinition] = []
     ) -> CommandDefinition {
-        let body: CommandBody = { $0.reply.ok() }
+        let body: CommandBody = .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply)
         return CommandDefinition(
             name, arity: arity, [.readonly], group: .generic, since: "1", complexity: "O(1)", summary: "",
-            subcommands: subcommands, version: ClusterVersion(rawValue: version),
+            version: ClusterVersion(rawValue: version), subcommands: subcommands,
             body: subcommands.isEmpty ? body : nil)
     }
 

@@ -49,6 +49,24 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ("GET k", true), ("LPOP k", true), ("INCR k", false), ("PING", false), ("SET k v", false), ("SET get get", false),
+        ("SET k v NX get", true),
+    ]) func definitionsSayWhichRepliesContainStoredData(text: String, expected: Bool) throws {
+        let words = text.split(separator: " ")
+        let command = try #require(find(String(words[0])))
+        withArguments(words.map { Array($0.utf8) }) { #expect(command.repliesWithStoredData($0) == expected) }
+    }
+
+    @Test func everyHelpSubcommandHasItsKind() {
+        for command in CommandTable.standard.commands {
+            for subcommand in command.subcommands {
+                #expect((subcommand.kind == .help) == (subcommand.name == "help"), "\(subcommand.fullName)")
+                #expect(subcommand.containerKind == command.kind)
+            }
+        }
+    }
+
     @Test func keysAreFound() {
         let machine = TestMachine()
         expect(
@@ -130,7 +148,7 @@ import Testing
         let words = KeySpecification([.readOnly], begin: .keyword("STREAMS", from: 1), find: .range(last: -1, step: 1, limit: 2))
         let definition = CommandDefinition(
             "both", arity: -2, [.readonly], keys: [numbered, words], group: .generic, since: "1", complexity: "", summary: "",
-            body: { $0.reply.ok() })
+            access: .plain, body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
         let command = CommandTable(families: [[definition]]).commands[0]
         #expect(command.flags.contains(.movableKeys))
         func keys(_ text: String) -> [Int]? {

@@ -20,7 +20,8 @@ import Testing
     /// A command that nobody described is seen to be missing.
     @Test func aCommandWithoutAShapeIsFound() {
         let planted = CommandDefinition(
-            "planted", arity: 1, [.readonly], group: .generic, since: "1", complexity: "", summary: "", body: { $0.reply.ok() })
+            "planted", arity: 1, [.readonly], group: .generic, since: "1", complexity: "", summary: "",
+            body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
         #expect(ShapeTable.uncovered(CommandTable(families: [[planted]])) == ["planted"])
     }
 

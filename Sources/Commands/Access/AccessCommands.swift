@@ -3,8 +3,67 @@ import Database
 import RESP
 
 // The subcommands of ACL that change or read the users. The others are the node's.
-extension AccessCommands {
-    static func setUser(_ execution: Execution) {
+enum AccessCommands {
+    private static let usual: CommandFlags = [.noScript, .loading, .stale]
+    private static let admin = usual.union(.admin)
+
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "acl", arity: -2, [], group: .server, since: "6.0.0", complexity: "Depends on the subcommand.",
+            summary: "Commands about users and their rights.", version: .third,
+            subcommands: [
+                CommandDefinition(
+                    "cat", "[category]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(N) for N commands",
+                    summary: "Lists the categories, or the commands of one."),
+                CommandDefinition(
+                    "deluser", "username...", arity: -3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
+                    summary: "Deletes users and closes their connections, on all nodes.",
+                    body: .write(deleteUsers, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "dryrun", "username command [arg...]", arity: -4, admin, group: .server, since: "7.0.0",
+                    complexity: "O(N) for N rules",
+                    summary: "Says whether a user may run a command, without running it.", access: .dryRun,
+                    body: .read(dryRun, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "genpass", "[bits:i]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(1)",
+                    summary: "Returns a random password."),
+                CommandDefinition(
+                    "getuser", "username", arity: 3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N rules",
+                    summary: "Returns the rules of a user.",
+                    body: .read(getUser, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], group: .server, since: "6.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help),
+                CommandDefinition(
+                    "list", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
+                    summary: "Lists the users with their rules.",
+                    body: .read(list, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "load", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
+                    summary: "Replaces the users of the cluster with those in the answering node's file."),
+                CommandDefinition(
+                    "log", "[count:i | RESET]", arity: -2, admin, group: .server, since: "6.0.0",
+                    complexity: "O(N) for N entries",
+                    summary: "Lists what the answering node's clients were refused lately."),
+                CommandDefinition(
+                    "save", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
+                    summary: "Writes the users to the answering node's file.", kind: .aclSave),
+                CommandDefinition(
+                    "setuser", "username [rule...]", arity: -3, admin, group: .server, since: "6.0.0",
+                    complexity: "O(N) for N rules",
+                    summary: "Makes or changes a user, on all nodes.", access: .setUser,
+                    body: .write(setUser, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "users", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
+                    summary: "Lists the names of the users.",
+                    body: .read(names, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "whoami", arity: 2, usual, group: .server, since: "6.0.0", complexity: "O(1)",
+                    summary: "Returns the name of the connection's user."),
+            ])
+    ]
+
+    private static func setUser(_ execution: Execution) {
         let arguments = execution.arguments
         let (name, words) = (arguments[2].array, (3..<arguments.count).map { arguments[$0].array })
         let context = Rules.Context(table: execution.table, grantsChannels: execution.access.parameters.grantsChannels)
@@ -24,7 +83,7 @@ extension AccessCommands {
         }
     }
 
-    static func deleteUsers(_ execution: Execution) {
+    private static func deleteUsers(_ execution: Execution) {
         let names = (2..<execution.arguments.count).map { execution.arguments[$0].array }
         if names.contains(User.defaultName) { return execution.reply.error("ERR The 'default' user cannot be removed") }
         var count = 0
@@ -35,7 +94,7 @@ extension AccessCommands {
         execution.reply.integer(count)
     }
 
-    static func getUser(_ execution: Execution) {
+    private static func getUser(_ execution: Execution) {
         let reply = execution.reply
         guard let rules = execution.access.users[name: execution.arguments[2].array]?.rules else { return reply.null() }
         reply.map(6)
@@ -53,11 +112,11 @@ extension AccessCommands {
         }
     }
 
-    static func list(_ execution: Execution) { write(execution.access.users.all.map(\.line), execution.reply) }
+    private static func list(_ execution: Execution) { write(execution.access.users.all.map(\.line), execution.reply) }
 
-    static func names(_ execution: Execution) { write(execution.access.users.all.map(\.name), execution.reply) }
+    private static func names(_ execution: Execution) { write(execution.access.users.all.map(\.name), execution.reply) }
 
-    static func dryRun(_ execution: Execution) {
+    private static func dryRun(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         guard let user = execution.access.users[name: arguments[2].array] else {
             return reply.error(text: "ERR User '\(arguments[2].text)' not found")

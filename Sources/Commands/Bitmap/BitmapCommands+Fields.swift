@@ -4,6 +4,24 @@ import RESP
 
 // BITFIELD: integers of any width at any place of a string.
 extension BitmapCommands {
+    static let fieldsDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "bitfield",
+            "key:k [(GET (encoding offset:i) | [OVERFLOW (WRAP | SAT | FAIL)] (SET "
+                + "(encoding offset:i value:i) | INCRBY (encoding offset:i increment:i)))...]",
+            arity: -2, [.write, .denyOOM], [.bitmap],
+            keys: [.key(1, [.readWrite, .access, .update, .variableFlags])], variableKeyFlags: bitfieldKeyFlags, group: .bitmap,
+            since: "3.2.0", complexity: "O(1) for each operation",
+            summary: "Reads, sets and counts up integers of any width at any bits of a string.",
+            body: .write(bitfield, reply: .short, work: .growth)),
+        CommandDefinition(
+            "bitfield_ro", "key:k [GET (encoding offset:i)++]",
+            arity: -2, [.readonly, .fast], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
+            since: "6.0.0", complexity: "O(1) for each operation",
+            summary: "Reads integers of any width at any bits of a string.",
+            body: .read(bitfieldRo, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     /// What happens to a result that does not fit its field.
     private enum Overflow { case wrap, saturate, fail }
 
@@ -23,7 +41,7 @@ extension BitmapCommands {
         var words: Int { action == .get ? 2 : 3 }
     }
 
-    static func bitfield(_ execution: Execution) {
+    private static func bitfield(_ execution: Execution) {
         guard let operations = fieldOperations(execution) else { return }
         var end = 0
         for operation in operations where operation.action != .get {
@@ -47,7 +65,7 @@ extension BitmapCommands {
         if isChanged { execution.notify(.string, "setbit", key) }
     }
 
-    static func bitfieldRo(_ execution: Execution) {
+    private static func bitfieldRo(_ execution: Execution) {
         guard let operations = fieldOperations(execution) else { return }
         if operations.contains(where: { $0.action != .get }) {
             return execution.reply.error("ERR BITFIELD_RO only supports the GET subcommand")

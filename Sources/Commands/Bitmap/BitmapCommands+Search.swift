@@ -5,6 +5,21 @@ import Scripting
 
 // Counting and finding bits in a range of bytes or bits.
 extension BitmapCommands {
+    static let searchDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "bitcount", "key:k [start:i end:i [BYTE | BIT]]",
+            arity: -2, [.readonly], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
+            since: "2.6.0", complexity: "O(N) for N bytes looked at",
+            summary: "Counts the bits that are set in a string, or in a range of its bytes or bits.",
+            body: .read(bitcount, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "bitpos", "key:k bit:i [start:i [end:i [BYTE | BIT]]]",
+            arity: -3, [.readonly], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
+            since: "2.8.7", complexity: "O(N) for N bytes looked at",
+            summary: "Finds the first bit that is set, or not set, in a string or in a range of it.",
+            body: .read(bitpos, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     /// The words of BITCOUNT and BITPOS from the first end of the range on.
     private struct Range {
         var start: Int64 = 0
@@ -58,7 +73,7 @@ extension BitmapCommands {
         return false
     }
 
-    static func bitcount(_ execution: Execution) {
+    private static func bitcount(_ execution: Execution) {
         let arguments = execution.arguments
         // As in Redis 7, the key comes first: where it is absent, wrong arguments are no error.
         guard let entry = execution.lookupRead(arguments[1]) else { return execution.reply.integer(0) }
@@ -76,7 +91,7 @@ extension BitmapCommands {
         execution.reply.integer(Bits.count(text, in: bits))
     }
 
-    static func bitpos(_ execution: Execution) {
+    private static func bitpos(_ execution: Execution) {
         let arguments = execution.arguments
         guard let bit = parseInteger(arguments[2]) else { return execution.notInteger() }
         if bit != 0, bit != 1 { return execution.reply.error("ERR The bit argument must be 1 or 0.") }

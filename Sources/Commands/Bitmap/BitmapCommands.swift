@@ -3,7 +3,30 @@ import Database
 import RESP
 
 // Single bits, and whole bitmaps combined.
-extension BitmapCommands {
+enum BitmapCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, fieldsDefinitions, searchDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "bitop", "(AND | OR | XOR | NOT) destkey:k key:k...",
+            arity: -4, [.write, .denyOOM], [.bitmap],
+            keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], group: .bitmap, since: "2.6.0",
+            complexity: "O(N) for N bytes of all sources",
+            summary: "Stores the bits of several strings combined with AND, OR or XOR, or of one with NOT.",
+            body: .write(bitop, reply: .short, work: .allKeys)),
+        CommandDefinition(
+            "getbit", "key:k offset:i",
+            arity: 3, [.readonly, .fast], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
+            since: "2.2.0", complexity: "O(1)", summary: "Returns one bit of a string; behind the end all are 0.",
+            body: .read(getbit, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "setbit", "key:k offset:i value:i",
+            arity: 4, [.write, .denyOOM], [.bitmap], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .bitmap, since: "2.2.0", complexity: "O(1), and O(N) where the string grows to N bytes",
+            summary: "Sets or clears one bit of a string and returns the bit before.",
+            body: .write(setbit, reply: .short, work: .growth)),
+    ]
+
     /// The number of a bit, or of a field of `bits` bits where it is written with a `#`; nil when it is none, or beyond what a string may
     /// hold.
     static func offset(_ text: ByteView, fieldBits bits: Int64? = nil) -> Int? {
@@ -18,7 +41,7 @@ extension BitmapCommands {
         execution.reply.error("ERR bit offset is not an integer or out of range")
     }
 
-    static func setbit(_ execution: Execution) {
+    private static func setbit(_ execution: Execution) {
         let arguments = execution.arguments
         let key = arguments[1]
         guard let offset = offset(arguments[2]) else { return replyBadOffset(execution) }
@@ -47,7 +70,7 @@ extension BitmapCommands {
         execution.reply.integer(old & mask == 0 ? 0 : 1)
     }
 
-    static func getbit(_ execution: Execution) {
+    private static func getbit(_ execution: Execution) {
         let arguments = execution.arguments
         guard let offset = offset(arguments[2]) else { return replyBadOffset(execution) }
         guard let entry = execution.lookupRead(arguments[1]) else { return execution.reply.integer(0) }
@@ -59,7 +82,7 @@ extension BitmapCommands {
 
     // MARK: combining
 
-    static func bitop(_ execution: Execution) {
+    private static func bitop(_ execution: Execution) {
         let arguments = execution.arguments
         guard let operation = operation(arguments[1]) else { return execution.syntaxError() }
         if operation == .not, arguments.count != 4 {

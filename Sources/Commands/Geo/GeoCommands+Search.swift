@@ -5,18 +5,88 @@ import Scripting
 
 // Searching around a position. All six commands and GEOSEARCHSTORE are one search with different words.
 extension GeoCommands {
-    static func georadius(_ execution: Execution) { search(execution, GeoSearch(.radius, sourceAt: 1, optionsAt: 6)) }
-    static func georadiusRo(_ execution: Execution) {
+    private static let unit = "(M | KM | FT | MI)"
+    private static let shape = "(BYRADIUS (radius:d \(unit)) | BYBOX (width:d height:d \(unit)))"
+    private static let center = "(FROMMEMBER member | FROMLONLAT (longitude:d latitude:d))"
+    private static let with = "[WITHCOORD] [WITHDIST] [WITHHASH]"
+
+    private static let searchComplexity = """
+        O(N + log M) for N members in the cells around the shape and M of the sorted set; with an order, O(N log N) more
+        """
+
+    /// The key behind STORE or STOREDIST.
+    private static func targets(from index: Int) -> [KeySpecification] {
+        ["STORE", "STOREDIST"].map {
+            KeySpecification(
+                [.overwrite, .update], begin: .keyword($0, from: index), find: .range(last: 0, step: 1, limit: 0))
+        }
+    }
+
+    static let searchDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "georadius",
+            "key:k longitude:d latitude:d radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC] "
+                + "[STORE key:k | STOREDIST key:k]",
+            arity: -6, [.write, .denyOOM], [.geo], keys: [.key(1, [.readOnly, .access])] + targets(from: 6),
+            group: .geo, since: "3.2.0", complexity: searchComplexity,
+            summary: "Finds members within a distance of a position; the old form of GEOSEARCH.", access: .radius,
+            deprecation: CommandDeprecation(
+                since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"),
+            readsWithout: ["store", "storedist"],
+            body: .write(georadius, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "georadius_ro",
+            "key:k longitude:d latitude:d radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC]",
+            arity: -6, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo,
+            since: "3.2.10", complexity: searchComplexity,
+            summary: "Finds members within a distance of a position, and stores nothing.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`GEOSEARCH` with the `BYRADIUS` argument"),
+            body: .read(georadiusRo, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "georadiusbymember",
+            "key:k member radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC] "
+                + "[STORE key:k | STOREDIST key:k]",
+            arity: -5, [.write, .denyOOM], [.geo],
+            keys: [.key(1, [.readOnly, .access])] + targets(from: 5), group: .geo, since: "3.2.0", complexity: searchComplexity,
+            summary: "Finds members within a distance of a member; the old form of GEOSEARCH.", access: .radiusByMember,
+            deprecation: CommandDeprecation(
+                since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"),
+            readsWithout: ["store", "storedist"],
+            body: .write(georadiusbymember, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "georadiusbymember_ro", "key:k member radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC]",
+            arity: -5, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo,
+            since: "3.2.10", complexity: searchComplexity,
+            summary: "Finds members within a distance of a member, and stores nothing.",
+            deprecation: CommandDeprecation(
+                since: "6.2.0", replacement: "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments"),
+            body: .read(georadiusbymemberRo, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "geosearch", "key:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] \(with)",
+            arity: -7, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "6.2.0",
+            complexity: searchComplexity, summary: "Finds members in a circle or a rectangle.",
+            body: .read(geosearch, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "geosearchstore",
+            "destination:k source:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] [STOREDIST]",
+            arity: -8, [.write, .denyOOM], [.geo],
+            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], group: .geo, since: "6.2.0",
+            complexity: searchComplexity, summary: "Stores the members in a circle or a rectangle.",
+            body: .write(geosearchstore, reply: .short, work: .argumentsAndReply)),
+    ]
+
+    private static func georadius(_ execution: Execution) { search(execution, GeoSearch(.radius, sourceAt: 1, optionsAt: 6)) }
+    private static func georadiusRo(_ execution: Execution) {
         search(execution, GeoSearch(.radius, sourceAt: 1, optionsAt: 6, mayStore: false))
     }
-    static func georadiusbymember(_ execution: Execution) {
+    private static func georadiusbymember(_ execution: Execution) {
         search(execution, GeoSearch(.radiusByMember, sourceAt: 1, optionsAt: 5))
     }
-    static func georadiusbymemberRo(_ execution: Execution) {
+    private static func georadiusbymemberRo(_ execution: Execution) {
         search(execution, GeoSearch(.radiusByMember, sourceAt: 1, optionsAt: 5, mayStore: false))
     }
-    static func geosearch(_ execution: Execution) { search(execution, GeoSearch(.search, sourceAt: 1, optionsAt: 2)) }
-    static func geosearchstore(_ execution: Execution) {
+    private static func geosearch(_ execution: Execution) { search(execution, GeoSearch(.search, sourceAt: 1, optionsAt: 2)) }
+    private static func geosearchstore(_ execution: Execution) {
         search(execution, GeoSearch(.searchAndStore, sourceAt: 2, optionsAt: 3))
     }
 

@@ -3,7 +3,33 @@ import Database
 import RESP
 
 // Positions: added, returned, measured. They are the scores of a sorted set; GeoHash says how.
-extension GeoCommands {
+enum GeoCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, searchDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "geoadd", "key:k [NX | XX] [CH] (longitude:d latitude:d member)...",
+            arity: -5, [.write, .denyOOM], [.geo], keys: [.key(1, [.readWrite, .update])], group: .geo, since: "3.2.0",
+            complexity: "O(log N) for each member",
+            summary: "Adds members with longitude and latitude, or moves members that are there.",
+            body: .write(geoadd, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "geodist", "key:k member1 member2 [M | KM | FT | MI]",
+            arity: -4, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "3.2.0",
+            complexity: "O(1)", summary: "Returns the distance of two members.",
+            body: .read(geodist, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "geohash", "key:k [member...]",
+            arity: -2, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "3.2.0",
+            complexity: "O(1) for each member", summary: "Returns the geohash texts of members.",
+            body: .read(geohash, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "geopos", "key:k [member...]",
+            arity: -2, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "3.2.0",
+            complexity: "O(1) for each member", summary: "Returns the longitudes and latitudes of members.",
+            body: .read(geopos, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     /// The words in front of GEOADD's positions.
     private struct AddOptions: OptionSet {
         let rawValue: Int
@@ -18,7 +44,7 @@ extension GeoCommands {
         }
     }
 
-    static func geoadd(_ execution: Execution) {
+    private static func geoadd(_ execution: Execution) {
         let arguments = execution.arguments
         var options: AddOptions = []
         var first = 2
@@ -127,14 +153,14 @@ extension GeoCommands {
 
     // MARK: asking about members
 
-    static func geopos(_ execution: Execution) {
+    private static func geopos(_ execution: Execution) {
         forEachScore(execution) { score, reply in
             guard let score else { return reply.nullArray() }
             replyPosition(GeoHash(score: score).position, reply)
         }
     }
 
-    static func geohash(_ execution: Execution) {
+    private static func geohash(_ execution: Execution) {
         forEachScore(execution) { score, reply in
             guard let score else { return reply.null() }
             let alphabet = ByteView("0123456789bcdefghjkmnpqrstuvwxyz")
@@ -163,7 +189,7 @@ extension GeoCommands {
         }
     }
 
-    static func geodist(_ execution: Execution) {
+    private static func geodist(_ execution: Execution) {
         let arguments = execution.arguments
         var unit = 1.0
         if arguments.count == 5 {

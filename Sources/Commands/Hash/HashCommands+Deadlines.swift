@@ -4,10 +4,61 @@ import RESP
 
 // Deadlines of single fields (Redis 7.4). They are absolute, in milliseconds since 1970, reckoned from the entry's time.
 extension HashCommands {
-    static func hexpire(_ execution: Execution) { setDeadlines(execution, isRelative: true, isSeconds: true) }
-    static func hpexpire(_ execution: Execution) { setDeadlines(execution, isRelative: true, isSeconds: false) }
-    static func hexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: true) }
-    static func hpexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: false) }
+    static let deadlineDefinitions: [CommandDefinition] = [
+        setter(
+            "hexpire", "key:k seconds:i [NX | XX | GT | LT] FIELDS (numfields:i field...)",
+            "Sets the time to live of fields in seconds.", hexpire),
+        setter(
+            "hexpireat", "key:k unix-time-seconds:t [NX | XX | GT | LT] FIELDS (numfields:i field...)",
+            "Sets the deadline of fields in seconds since 1970.", hexpireat),
+        getter(
+            "hexpiretime", "key:k FIELDS (numfields:i field...)", "Returns the deadlines of fields in seconds since 1970.", [],
+            hexpiretime),
+        CommandDefinition(
+            "hpersist", "key:k FIELDS (numfields:i field...)",
+            arity: -5, [.write, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
+            since: "7.4.0", complexity: "O(N) for N fields", summary: "Drops the deadlines of fields.",
+            body: .write(hpersist, reply: .short, work: .argumentsAndReply)),
+        setter(
+            "hpexpire", "key:k milliseconds:i [NX | XX | GT | LT] FIELDS (numfields:i field...)",
+            "Sets the time to live of fields in milliseconds.", hpexpire),
+        setter(
+            "hpexpireat", "key:k unix-time-milliseconds:t [NX | XX | GT | LT] FIELDS (numfields:i field...)",
+            "Sets the deadline of fields in milliseconds since 1970.", hpexpireat),
+        getter(
+            "hpexpiretime", "key:k FIELDS (numfields:i field...)", "Returns the deadlines of fields in milliseconds since 1970.",
+            [], hpexpiretime),
+        getter(
+            "hpttl", "key:k FIELDS (numfields:i field...)", "Returns how many milliseconds fields have to live.",
+            ["nondeterministic_output"], hpttl),
+        getter(
+            "httl", "key:k FIELDS (numfields:i field...)", "Returns how many seconds fields have to live.",
+            ["nondeterministic_output"], httl),
+    ]
+
+    private static func setter(
+        _ name: String, _ syntax: String, _ summary: String, _ body: @escaping CommandFunction
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, syntax, arity: -6, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
+            since: "7.4.0", complexity: "O(log N) for each field, of N with a deadline", summary: summary,
+            body: .write(body, reply: .short, work: .argumentsAndReply))
+    }
+
+    private static func getter(
+        _ name: String, _ syntax: String, _ summary: String, _ tips: [String], _ body: @escaping CommandFunction
+    ) -> CommandDefinition {
+        CommandDefinition(
+            name, syntax, arity: -5, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash,
+            since: "7.4.0",
+            complexity: "O(1) for each field", summary: summary, tips: tips,
+            body: .read(body, reply: .replicated, work: .argumentsAndReply))
+    }
+
+    private static func hexpire(_ execution: Execution) { setDeadlines(execution, isRelative: true, isSeconds: true) }
+    private static func hpexpire(_ execution: Execution) { setDeadlines(execution, isRelative: true, isSeconds: false) }
+    private static func hexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: true) }
+    private static func hpexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: false) }
 
     /// When a deadline is set at all.
     private enum Condition {
@@ -82,7 +133,7 @@ extension HashCommands {
         if isSet || isDeleted { execution.fieldDeadlinesChanged(hash, at: arguments[1]) }
     }
 
-    static func hpersist(_ execution: Execution) {
+    private static func hpersist(_ execution: Execution) {
         let arguments = execution.arguments
         let found = hash(execution)
         if case .wrongType = found { return }
@@ -107,10 +158,10 @@ extension HashCommands {
 
     // MARK: asking
 
-    static func httl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1000) }
-    static func hpttl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1) }
-    static func hexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1000) }
-    static func hpexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1) }
+    private static func httl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1000) }
+    private static func hpttl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1) }
+    private static func hexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1000) }
+    private static func hpexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1) }
 
     /// What is left is reckoned by the reader's time where that is later than the log's. A field that is there has something left.
     private static func replyDeadlines(_ execution: Execution, isRelative: Bool, unit: Int64) {

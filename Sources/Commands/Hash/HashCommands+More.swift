@@ -4,9 +4,38 @@ import RESP
 
 // Counting in fields, random fields, scanning.
 extension HashCommands {
+    static let moreDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "hincrby", "key:k field increment:i",
+            arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .hash, since: "2.0.0",
+            complexity: "O(1)",
+            summary: "Adds an integer to the integer in a field; an absent field counts as 0.",
+            body: .write(hincrby, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hincrbyfloat", "key:k field increment:d",
+            arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .hash, since: "2.6.0",
+            complexity: "O(1)",
+            summary: "Adds a floating-point number to the number in a field; an absent field counts as 0.",
+            body: .write(hincrbyfloat, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hrandfield", "key:k [count:i [WITHVALUES]]",
+            arity: -2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "6.2.0",
+            complexity: "O(N) for N fields returned, times the logarithm of the hash's size",
+            summary: "Returns fields chosen at random.", tips: ["nondeterministic_output"],
+            body: .read(hrandfield, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hscan", "key:k \(ArgumentSyntax.scan) [NOVALUES]",
+            arity: -3, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.8.0",
+            complexity: "O(1) for a call, O(N) for a whole scan of N fields",
+            summary: "Returns some of a hash's fields and where to go on.", tips: ["nondeterministic_output"],
+            body: .read(hscan, reply: .replicated, work: .scan)),
+    ]
+
     // MARK: counting
 
-    static func hincrby(_ execution: Execution) {
+    private static func hincrby(_ execution: Execution) {
         let arguments = execution.arguments
         guard let amount = parseInteger(arguments[3]) else { return execution.notInteger() }
         let seed = execution.seed
@@ -35,7 +64,7 @@ extension HashCommands {
         execution.reply.integer(sum)
     }
 
-    static func hincrbyfloat(_ execution: Execution) {
+    private static func hincrbyfloat(_ execution: Execution) {
         let arguments = execution.arguments
         guard let amount = ExtendedFloat(text: arguments[3]) else { return execution.notFloat() }
         if !amount.isFinite { return execution.reply.error("ERR value is NaN or Infinity") }
@@ -69,7 +98,7 @@ extension HashCommands {
 
     // MARK: random fields
 
-    static func hrandfield(_ execution: Execution) {
+    private static func hrandfield(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 2 { return randomFields(execution) }
         let found = execution.read(HashValue.self, at: arguments[1])
@@ -116,7 +145,7 @@ extension HashCommands {
 
     // MARK: scanning
 
-    static func hscan(_ execution: Execution) {
+    private static func hscan(_ execution: Execution) {
         guard let cursor = execution.scanCursor() else { return }
         let hash: HashValue
         switch execution.read(HashValue.self, at: execution.arguments[1]) {

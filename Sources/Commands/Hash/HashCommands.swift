@@ -3,15 +3,96 @@ import Database
 import RESP
 
 // Commands that read a hash or set whole fields.
-extension HashCommands {
+enum HashCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, moreDefinitions) + deadlineDefinitions
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "hdel", "key:k field...",
+            arity: -3, [.write, .fast], [.hash], keys: [.key(1, [.readWrite, .delete])], group: .hash, since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Removes fields from a hash; the key goes with the last one.",
+            body: .write(hdel, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hexists", "key:k field",
+            arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "2.0.0",
+            complexity: "O(1)",
+            summary: "Tells whether a hash has a field.",
+            body: .read(hexists, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hget", "key:k field",
+            arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
+            complexity: "O(1)",
+            summary: "Returns the value of a field.",
+            body: .read(hget, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hgetall", "key:k",
+            arity: 2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Returns all fields of a hash with their values.", tips: ["nondeterministic_output_order"],
+            body: .read(hgetall, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hkeys", "key:k",
+            arity: 2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Returns all fields of a hash.", tips: ["nondeterministic_output_order"],
+            body: .read(hkeys, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hlen", "key:k",
+            arity: 2, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "2.0.0",
+            complexity: "O(1)",
+            summary: "Counts the fields of a hash.",
+            body: .read(hlen, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hmget", "key:k field...",
+            arity: -3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
+            complexity: "O(N) for N fields asked for",
+            summary: "Returns the values of several fields.",
+            body: .read(hmget, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hmset", "key:k (field value)...",
+            arity: -4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
+            since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Sets several fields of a hash.",
+            deprecation: CommandDeprecation(since: "4.0.0", replacement: "`HSET` with multiple field-value pairs"),
+            body: .write(hmset, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hset", "key:k (field value)...",
+            arity: -4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
+            since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Sets fields of a hash; returns how many are new.",
+            body: .write(hset, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hsetnx", "key:k field value",
+            arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .insert])], group: .hash,
+            since: "2.0.0",
+            complexity: "O(1)",
+            summary: "Sets a field that is not there yet.",
+            body: .write(hsetnx, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hstrlen", "key:k field",
+            arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "3.2.0",
+            complexity: "O(1)",
+            summary: "Returns the length of a field's value.",
+            body: .read(hstrlen, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "hvals", "key:k",
+            arity: 2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
+            complexity: "O(N) for N fields",
+            summary: "Returns the values of all fields.", tips: ["nondeterministic_output_order"],
+            body: .read(hvals, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     // MARK: setting
 
-    static func hset(_ execution: Execution) {
+    private static func hset(_ execution: Execution) {
         guard let created = setFields(execution) else { return }
         execution.reply.integer(created)
     }
 
-    static func hmset(_ execution: Execution) {
+    private static func hmset(_ execution: Execution) {
         if setFields(execution) != nil { execution.reply.ok() }
     }
 
@@ -55,7 +136,7 @@ extension HashCommands {
         if isNew { execution.setCollection(key, hash) } else { execution.changed(hash, at: key) }
     }
 
-    static func hsetnx(_ execution: Execution) {
+    private static func hsetnx(_ execution: Execution) {
         let arguments = execution.arguments
         let (seed, limits) = (execution.seed, execution.limits)
         let hash: HashValue
@@ -75,7 +156,7 @@ extension HashCommands {
         execution.reply.integer(1)
     }
 
-    static func hdel(_ execution: Execution) {
+    private static func hdel(_ execution: Execution) {
         let arguments = execution.arguments
         let isThere = execution.change(HashValue.self, at: arguments[1]) { hash in
             var removed = 0
@@ -89,7 +170,7 @@ extension HashCommands {
 
     // MARK: reading
 
-    static func hget(_ execution: Execution) {
+    private static func hget(_ execution: Execution) {
         let arguments = execution.arguments
         guard case .value(let hash) = execution.found(execution.read(HashValue.self, at: arguments[1]), { $0.null() })
         else { return }
@@ -97,7 +178,7 @@ extension HashCommands {
         execution.reply.bulk(value)
     }
 
-    static func hmget(_ execution: Execution) {
+    private static func hmget(_ execution: Execution) {
         let arguments = execution.arguments
         var hash: HashValue?
         switch execution.read(HashValue.self, at: arguments[1]) {
@@ -115,27 +196,27 @@ extension HashCommands {
         }
     }
 
-    static func hexists(_ execution: Execution) {
+    private static func hexists(_ execution: Execution) {
         let arguments = execution.arguments
         guard case .value(let hash) = execution.found(execution.read(HashValue.self, at: arguments[1]), { $0.integer(0) })
         else { return }
         execution.reply.integer(hash.value(of: arguments[2], seed: execution.seed) == nil ? 0 : 1)
     }
 
-    static func hlen(_ execution: Execution) {
+    private static func hlen(_ execution: Execution) {
         let found = execution.readCount(.hash, at: execution.arguments[1])
         guard case .value(let count) = execution.found(found, { $0.integer(0) }) else { return }
         execution.reply.integer(count)
     }
 
-    static func hstrlen(_ execution: Execution) {
+    private static func hstrlen(_ execution: Execution) {
         let arguments = execution.arguments
         guard case .value(let hash) = execution.found(execution.read(HashValue.self, at: arguments[1]), { $0.integer(0) })
         else { return }
         execution.reply.integer(hash.value(of: arguments[2], seed: execution.seed)?.byteCount ?? 0)
     }
 
-    static func hgetall(_ execution: Execution) {
+    private static func hgetall(_ execution: Execution) {
         let found = execution.read(HashValue.self, at: execution.arguments[1])
         guard case .value(let hash) = execution.found(found, { $0.map(0) }) else { return }
         let reply = execution.reply
@@ -146,7 +227,7 @@ extension HashCommands {
         }
     }
 
-    static func hkeys(_ execution: Execution) {
+    private static func hkeys(_ execution: Execution) {
         let found = execution.read(HashValue.self, at: execution.arguments[1])
         guard case .value(let hash) = execution.found(found, { $0.array(0) }) else { return }
         let reply = execution.reply
@@ -154,7 +235,7 @@ extension HashCommands {
         hash.forEach { field, _ in reply.bulk(field) }
     }
 
-    static func hvals(_ execution: Execution) {
+    private static func hvals(_ execution: Execution) {
         let found = execution.read(HashValue.self, at: execution.arguments[1])
         guard case .value(let hash) = execution.found(found, { $0.array(0) }) else { return }
         let reply = execution.reply

@@ -4,12 +4,21 @@ import RESP
 
 // PFSELFTEST: values of its own, none of the database's. Redis's takes seconds; this one is short enough for a server that works.
 extension HyperLogLogCommands {
+    static let selfTestDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "pfselftest", arity: 1, [.admin], [.hyperloglog], group: .hyperloglog, since: "2.8.9",
+            complexity: "O(1), with a large constant",
+            summary: "Checks on values of its own that registers keep what they are given and that estimates are near enough.",
+            traits: [.system],
+            body: .read(pfselftest, reply: .replicated, work: .registers))
+    ]
+
     private static let registerRounds = 4
     private static let elementsMax = 100_000
     /// Standard errors that an estimate may be off: one of millions is further away, and the elements are always the same.
     private static let standardErrorsMax = 5.0
 
-    static func pfselftest(_ execution: Execution) {
+    private static func pfselftest(_ execution: Execution) {
         var random = RandomGenerator(seed: 1)
         if let wrong = wrongRegister(&random) ?? wrongEstimate() {
             return execution.reply.error(text: "TESTFAILED \(wrong)")

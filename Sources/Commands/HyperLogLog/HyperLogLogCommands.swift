@@ -3,7 +3,38 @@ import Database
 import RESP
 
 // Counting distinct elements by estimate. The form of the values is in HyperLogLog.
-extension HyperLogLogCommands {
+enum HyperLogLogCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, selfTestDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "pfadd", "key:k [element...]",
+            arity: -2, [.write, .denyOOM, .fast], [.hyperloglog], keys: [.key(1, [.readWrite, .insert])],
+            group: .hyperloglog, since: "2.8.9", complexity: "O(1) for each element",
+            summary: "Adds elements to a HyperLogLog; makes the key when it is absent.",
+            body: .write(pfadd, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pfcount", "key:k...",
+            arity: -2, [.readonly, .mayReplicate], [.hyperloglog],
+            keys: [.keys(from: 1, [.readWrite, .access])], group: .hyperloglog, since: "2.8.9",
+            complexity: "O(1) for one key, with a large constant when it has changed; O(N) for N keys",
+            summary: "Estimates how many different elements one or several HyperLogLogs have seen together.",
+            body: .read(pfcount, reply: .replicated, work: .registers)),
+        CommandDefinition(
+            "pfdebug", "subcommand key:k",
+            arity: 3, [.write, .denyOOM, .admin], [.hyperloglog], keys: [.key(2, [.readWrite, .access])],
+            group: .hyperloglog, since: "2.8.9", complexity: "O(1), with a large constant",
+            summary: "Shows the inside of a HyperLogLog: GETREG, DECODE, ENCODING, TODENSE.", traits: [.system],
+            body: .write(pfdebug, reply: .short, work: .registers)),
+        CommandDefinition(
+            "pfmerge", "destkey:k [sourcekey:k...]",
+            arity: -2, [.write, .denyOOM], [.hyperloglog],
+            keys: [.key(1, [.readWrite, .access, .insert]), .keys(from: 2, [.readOnly, .access])], group: .hyperloglog,
+            since: "2.8.9", complexity: "O(N) for N keys, with a large constant",
+            summary: "Stores the union of several HyperLogLogs.",
+            body: .write(pfmerge, reply: .short, work: .registers)),
+    ]
+
     /// What a key that should hold a HyperLogLog holds.
     private enum Found {
         case entry(StoredKey)
@@ -38,7 +69,7 @@ extension HyperLogLogCommands {
 
     // MARK: adding
 
-    static func pfadd(_ execution: Execution) {
+    private static func pfadd(_ execution: Execution) {
         let key = execution.arguments[1]
         switch find(key, execution) {
         case .invalid: return
@@ -114,7 +145,7 @@ extension HyperLogLogCommands {
 
     // MARK: counting
 
-    static func pfcount(_ execution: Execution) {
+    private static func pfcount(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count == 2 { return countOne(execution) }
         var registers = [UInt8](repeating: 0, count: HyperLogLog.registers)
@@ -149,7 +180,7 @@ extension HyperLogLogCommands {
 
     // MARK: merging
 
-    static func pfmerge(_ execution: Execution) {
+    private static func pfmerge(_ execution: Execution) {
         let arguments = execution.arguments
         var registers = [UInt8](repeating: 0, count: HyperLogLog.registers)
         var target = HyperLogLog.empty()
@@ -187,7 +218,7 @@ extension HyperLogLogCommands {
 
     // MARK: looking inside
 
-    static func pfdebug(_ execution: Execution) {
+    private static func pfdebug(_ execution: Execution) {
         let word = execution.arguments[1]
         let key = execution.arguments[2]
         let bytes: ByteView

@@ -3,8 +3,29 @@ import Database
 import RESP
 
 // DUMP and RESTORE: values in Redis's own format, to and from other servers.
-extension DumpCommands {
-    static func dump(_ execution: Execution) {
+enum DumpCommands {
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "dump", "key:k",
+            arity: 2, [.readonly], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic, since: "2.6.0",
+            complexity: "O(N) for a value of N bytes", summary: "Returns the value of a key in Redis's file format.",
+            tips: ["nondeterministic_output"],
+            body: .read(dump, reply: .replicated, work: .firstKey)),
+        CommandDefinition(
+            "migrate",
+            "host port:i key:k destination-db:i timeout:i [COPY] [REPLACE] [AUTH password] [AUTH2 "
+                + "(username password)] [KEYS key:k...]",
+            arity: -6, [], [.keyspace, .dangerous], group: .generic, since: "2.6.0", complexity: "O(1)",
+            summary: "Refused: a node speaks only to the nodes of its cluster.", access: .migrate),
+        CommandDefinition(
+            "restore", "key:k ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]",
+            arity: -4, [.write, .denyOOM], [.keyspace, .dangerous], keys: [.key(1, [.overwrite, .update])],
+            group: .generic, since: "2.6.0", complexity: "O(N) for a value of N bytes, O(N*log(N)) for sorted sets",
+            summary: "Makes a key of a value that DUMP returned.",
+            body: .write(restore, reply: .short, work: .result)),
+    ]
+
+    private static func dump(_ execution: Execution) {
         guard let entry = execution.lookupRead(execution.arguments[1]) else { return execution.reply.null() }
         if !entry.isString && entry.collection.memoryBytes > RDBFormat.stringBytesMax {
             return execution.reply.error("ERR the value is larger than the 512 MiB that one reply can hold")
@@ -64,7 +85,7 @@ extension DumpCommands {
         return options
     }
 
-    static func restore(_ execution: Execution) {
+    private static func restore(_ execution: Execution) {
         let key = execution.arguments[1]
         guard let options = restoreOptions(execution) else { return }
         if execution.lookupWrite(key) != nil, !options.replaces {

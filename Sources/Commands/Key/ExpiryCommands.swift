@@ -3,14 +3,64 @@ import Database
 import RESP
 
 // Deadlines. They are absolute, in milliseconds since 1970, reckoned from the entry's time.
-extension ExpiryCommands {
-    static func expire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: true) }
+enum ExpiryCommands {
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "expire", "key:k seconds:i [NX | XX | GT | LT]",
+            arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
+            since: "1.0.0", complexity: "O(1)", summary: "Sets the time to live of a key in seconds.",
+            body: .write(expire, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "expireat", "key:k unix-time-seconds:t [NX | XX | GT | LT]",
+            arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
+            since: "1.2.0", complexity: "O(1)", summary: "Sets the deadline of a key in seconds since 1970.",
+            body: .write(expireat, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "expiretime", "key:k",
+            arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
+            since: "7.0.0", complexity: "O(1)", summary: "Returns the deadline of a key in seconds since 1970.",
+            body: .read(expiretime, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "persist", "key:k",
+            arity: 2, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
+            since: "2.2.0", complexity: "O(1)", summary: "Drops the deadline of a key.",
+            body: .write(persist, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pexpire", "key:k milliseconds:i [NX | XX | GT | LT]",
+            arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
+            since: "2.6.0", complexity: "O(1)", summary: "Sets the time to live of a key in milliseconds.",
+            body: .write(pexpire, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pexpireat", "key:k unix-time-milliseconds:t [NX | XX | GT | LT]",
+            arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
+            since: "2.6.0", complexity: "O(1)", summary: "Sets the deadline of a key in milliseconds since 1970.",
+            body: .write(pexpireat, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pexpiretime", "key:k",
+            arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
+            since: "7.0.0", complexity: "O(1)", summary: "Returns the deadline of a key in milliseconds since 1970.",
+            body: .read(pexpiretime, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pttl", "key:k",
+            arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
+            since: "2.6.0", complexity: "O(1)", summary: "Returns how many milliseconds a key has to live.",
+            tips: ["nondeterministic_output"],
+            body: .read(pttl, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "ttl", "key:k",
+            arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
+            since: "1.0.0", complexity: "O(1)", summary: "Returns how many seconds a key has to live.",
+            tips: ["nondeterministic_output"],
+            body: .read(ttl, reply: .replicated, work: .argumentsAndReply)),
+    ]
 
-    static func pexpire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: false) }
+    private static func expire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: true) }
 
-    static func expireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: true) }
+    private static func pexpire(_ execution: Execution) { setDeadline(execution, isRelative: true, isSeconds: false) }
 
-    static func pexpireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: false) }
+    private static func expireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: true) }
+
+    private static func pexpireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: false) }
 
     /// The conditions under which a deadline is set.
     private struct Conditions {
@@ -87,7 +137,7 @@ extension ExpiryCommands {
         return true
     }
 
-    static func persist(_ execution: Execution) {
+    private static func persist(_ execution: Execution) {
         let key = execution.arguments[1]
         guard let entry = execution.lookupWrite(key), entry.deadline != nil else { return execution.reply.integer(0) }
         execution.setDeadline(key, nil)
@@ -97,13 +147,13 @@ extension ExpiryCommands {
 
     // MARK: asking
 
-    static func ttl(_ execution: Execution) { replyRemaining(execution, unit: 1000) }
+    private static func ttl(_ execution: Execution) { replyRemaining(execution, unit: 1000) }
 
-    static func pttl(_ execution: Execution) { replyRemaining(execution, unit: 1) }
+    private static func pttl(_ execution: Execution) { replyRemaining(execution, unit: 1) }
 
-    static func expiretime(_ execution: Execution) { replyDeadline(execution, unit: 1000) }
+    private static func expiretime(_ execution: Execution) { replyDeadline(execution, unit: 1000) }
 
-    static func pexpiretime(_ execution: Execution) { replyDeadline(execution, unit: 1) }
+    private static func pexpiretime(_ execution: Execution) { replyDeadline(execution, unit: 1) }
 
     /// What is left, by the reader's time where that is later than the log's. A key that is there has something left.
     private static func replyRemaining(_ execution: Execution, unit: Int64) {

@@ -4,12 +4,47 @@ import RESP
 
 // OBJECT: how values are kept. None of it counts as use of the key.
 extension KeyCommands {
-    static func objectEncoding(_ execution: Execution) {
+    static let objectDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "object", arity: -2, [], group: .generic, since: "2.2.3", complexity: "Depends on the subcommand.",
+            summary: "Commands about how values are kept.",
+            subcommands: [
+                CommandDefinition(
+                    "encoding", "key:k",
+                    arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
+                    complexity: "O(1)", summary: "Names the encoding of a value.", tips: ["nondeterministic_output"],
+                    body: .read(objectEncoding, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "freq", "key:k",
+                    arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "4.0.0",
+                    complexity: "O(1)", summary: "Returns how often a key is used, where that is counted.",
+                    tips: ["nondeterministic_output"],
+                    body: .read(objectFrequency, reply: .nodeSpecific, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], [.keyspace], group: .generic, since: "6.2.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(objectHelp, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "idletime", "key:k",
+                    arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
+                    complexity: "O(1)", summary: "Returns the seconds since a key was last used on the answering node.",
+                    tips: ["nondeterministic_output"],
+                    body: .read(objectIdleTime, reply: .nodeSpecific, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "refcount", "key:k",
+                    arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
+                    complexity: "O(1)", summary: "Returns the number of references to a value.",
+                    tips: ["nondeterministic_output"],
+                    body: .read(objectReferenceCount, reply: .replicated, work: .argumentsAndReply)),
+            ])
+    ]
+
+    private static func objectEncoding(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
         execution.reply.bulk(entry.encodingName)
     }
 
-    static func objectReferenceCount(_ execution: Execution) {
+    private static func objectReferenceCount(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
         // Redis shares the small integers and says so with the largest count, unless eviction needs each key's usage.
         let memory: MemoryParameters = execution.memory
@@ -20,7 +55,7 @@ extension KeyCommands {
         execution.reply.integer(1)
     }
 
-    static func objectIdleTime(_ execution: Execution) {
+    private static func objectIdleTime(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
         if execution.memory.policy.isLFU {
             return execution.reply.error(
@@ -32,10 +67,10 @@ extension KeyCommands {
         execution.reply.integer(execution.idleSeconds(entry))
     }
 
-    static func objectFrequency(_ execution: Execution) {
+    private static func objectFrequency(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.null() }
         if execution.memory.policy.isLFU {
-            if execution.keepsReply { return execution.reply.error(Execution.notTheSame) }
+            if execution.keepsReply { return execution.reply.error(Execution.nodeSpecificError) }
             return execution.reply.integer(execution.usage.frequency(of: entry, at: execution.observedTime))
         }
         execution.reply.error(
@@ -45,7 +80,7 @@ extension KeyCommands {
             """)
     }
 
-    static func objectHelp(_ execution: Execution) {
+    private static func objectHelp(_ execution: Execution) {
         execution.replyHelp(
             "OBJECT",
             [

@@ -4,7 +4,23 @@ import RESP
 
 // KEYS and SCAN. Both go in order of the hash, which every node shares.
 extension KeyCommands {
-    static func keys(_ execution: Execution) {
+    static let scanDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "keys", "pattern:p",
+            arity: 2, [.readonly], [.keyspace, .dangerous], group: .generic, since: "1.0.0",
+            complexity: "O(N) for N keys in the database", summary: "Returns all keys that match a pattern.",
+            tips: ["request_policy:all_shards", "nondeterministic_output_order"],
+            body: .read(keys, reply: .replicated, work: .database)),
+        CommandDefinition(
+            "scan", "\(ArgumentSyntax.scan) [TYPE type]",
+            arity: -2, [.readonly], [.keyspace], group: .generic, since: "2.8.0",
+            complexity: "O(1) for a step, O(N) for all of N keys",
+            summary: "Walks through the keys in steps, from cursor to cursor.",
+            tips: ["nondeterministic_output", "request_policy:special"],
+            body: .read(scan, reply: .replicated, work: .scan)),
+    ]
+
+    private static func keys(_ execution: Execution) {
         let pattern = execution.arguments[1]
         let matchesAll = pattern.count == 1 && pattern[0] == UInt8(ascii: "*")
         let list = execution.reply.beginArray()
@@ -24,7 +40,7 @@ extension KeyCommands {
         var type: ByteView?
     }
 
-    static func scan(_ execution: Execution) {
+    private static func scan(_ execution: Execution) {
         guard let cursor = parseCursor(execution.arguments[1]) else { return execution.reply.error("ERR invalid cursor") }
         guard let options = scanOptions(execution) else { return }
         let reply = execution.reply

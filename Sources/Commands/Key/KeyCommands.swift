@@ -3,8 +3,73 @@ import Database
 import RESP
 
 // Commands that work on keys of any type.
-extension KeyCommands {
-    static func del(_ execution: Execution) {
+enum KeyCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, objectDefinitions, scanDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "copy", "source:k destination:k [DB destination-db:i] [REPLACE]",
+            arity: -3, [.write, .denyOOM], [.keyspace],
+            keys: [.key(1, [.readOnly, .access]), .key(2, [.overwrite, .update])], group: .generic, since: "6.2.0",
+            complexity: "O(N) for a collection of N elements, O(1) for strings apart from their length",
+            summary: "Copies a key with value and deadline to another name or database.",
+            body: .write(copy, reply: .short, work: .copy)),
+        CommandDefinition(
+            "del", "key:k...",
+            arity: -2, [.write], [.keyspace], keys: [.keys(from: 1, [.removes, .delete])], group: .generic, since: "1.0.0",
+            complexity: "O(N) for N keys; large values are freed later", summary: "Deletes keys.",
+            tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
+            body: .write(del, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "exists", "key:k...",
+            arity: -2, [.readonly, .fast], [.keyspace], keys: [.keys(from: 1, [.readOnly])], group: .generic,
+            since: "1.0.0", complexity: "O(N) for N keys",
+            summary: "Counts how many of the keys are there; a key named twice counts twice.",
+            tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
+            body: .read(exists, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "move", "key:k db:i",
+            arity: 3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .access, .update])], group: .generic,
+            since: "1.0.0", complexity: "O(1)", summary: "Moves a key to another database unless it is there already.",
+            body: .write(move, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "randomkey", arity: 1, [.readonly], [.keyspace], group: .generic, since: "1.0.0", complexity: "O(1)",
+            summary: "Returns one of the keys, chosen at random.",
+            tips: ["request_policy:all_shards", "nondeterministic_output"],
+            body: .read(randomkey, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "rename", "key:k newkey:k",
+            arity: 3, [.write], [.keyspace],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.overwrite, .update])], group: .generic, since: "1.0.0",
+            complexity: "O(1)", summary: "Gives a key another name, whose old value is dropped.",
+            body: .write(rename, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "renamenx", "key:k newkey:k",
+            arity: 3, [.write, .fast], [.keyspace],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.overwrite, .insert])], group: .generic, since: "1.0.0",
+            complexity: "O(1)", summary: "Gives a key another name unless that is taken.",
+            body: .write(renamenx, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "touch", "key:k...",
+            arity: -2, [.readonly, .fast], [.keyspace], keys: [.keys(from: 1, [.readOnly])], group: .generic,
+            since: "3.2.1", complexity: "O(N) for N keys",
+            summary: "Counts how many of the keys are there and notes that they were used.",
+            tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
+            body: .read(touch, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "type", "key:k",
+            arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly])], group: .generic, since: "1.0.0",
+            complexity: "O(1)", summary: "Names the type of the value at a key.",
+            body: .read(type, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "unlink", "key:k...",
+            arity: -2, [.write, .fast], [.keyspace], keys: [.keys(from: 1, [.removes, .delete])], group: .generic,
+            since: "4.0.0", complexity: "O(N) for N keys; large values are freed later",
+            summary: "Deletes keys; the same as DEL here.", tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
+            body: .write(del, reply: .short, work: .argumentsAndReply)),
+    ]
+
+    private static func del(_ execution: Execution) {
         var deleted = 0
         for index in 1..<execution.arguments.count where execution.delete(execution.arguments[index]) { deleted += 1 }
         execution.reply.integer(deleted)
@@ -12,7 +77,7 @@ extension KeyCommands {
 
     static func unlink(_ execution: Execution) { del(execution) }
 
-    static func exists(_ execution: Execution) {
+    private static func exists(_ execution: Execution) {
         var found = 0
         for index in 1..<execution.arguments.count where execution.lookupUntouched(execution.arguments[index]) != nil {
             found += 1
@@ -20,7 +85,7 @@ extension KeyCommands {
         execution.reply.integer(found)
     }
 
-    static func touch(_ execution: Execution) {
+    private static func touch(_ execution: Execution) {
         var found = 0
         for index in 1..<execution.arguments.count {
             guard let entry = execution.lookupRead(execution.arguments[index]) else { continue }
@@ -30,12 +95,12 @@ extension KeyCommands {
         execution.reply.integer(found)
     }
 
-    static func type(_ execution: Execution) {
+    private static func type(_ execution: Execution) {
         guard let entry = execution.lookupUntouched(execution.arguments[1]) else { return execution.reply.simple("none") }
         execution.reply.simple(entry.type.name)
     }
 
-    static func randomkey(_ execution: Execution) {
+    private static func randomkey(_ execution: Execution) {
         guard let entry = execution.keyspace.randomEntry(&execution.random, isAlive: { execution.isAlive($0) }) else {
             return execution.reply.null()
         }
@@ -44,7 +109,7 @@ extension KeyCommands {
 
     // MARK: other names, other databases
 
-    static func rename(_ execution: Execution) {
+    private static func rename(_ execution: Execution) {
         let source = execution.arguments[1]
         let destination = execution.arguments[2]
         if execution.lookupWrite(source) == nil { return execution.reply.error("ERR no such key") }
@@ -52,7 +117,7 @@ extension KeyCommands {
         execution.reply.ok()
     }
 
-    static func renamenx(_ execution: Execution) {
+    private static func renamenx(_ execution: Execution) {
         let source = execution.arguments[1]
         let destination = execution.arguments[2]
         if execution.lookupWrite(source) == nil { return execution.reply.error("ERR no such key") }
@@ -67,7 +132,7 @@ extension KeyCommands {
         execution.notify(.generic, "rename_to", destination)
     }
 
-    static func move(_ execution: Execution) {
+    private static func move(_ execution: Execution) {
         let key = execution.arguments[1]
         guard let number = execution.intArgument(2) else { return }
         guard let destination = execution.keyspace(at: number) else {
@@ -85,7 +150,7 @@ extension KeyCommands {
         execution.reply.integer(1)
     }
 
-    static func copy(_ execution: Execution) {
+    private static func copy(_ execution: Execution) {
         let arguments = execution.arguments
         let source = arguments[1]
         let target = arguments[2]

@@ -4,8 +4,49 @@ import RESP
 
 // Pops and moves that wait where there is nothing to take.
 extension ListCommands {
-    static func blpop(_ execution: Execution) { blockingPop(execution, .head) }
-    static func brpop(_ execution: Execution) { blockingPop(execution, .tail) }
+    static let blockingDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "blmove", "source:k destination:k (LEFT | RIGHT) (LEFT | RIGHT) timeout:d",
+            arity: 6, [.write, .denyOOM, .blocking], [.list],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], group: .list, since: "6.2.0",
+            complexity: "O(1)",
+            summary: "As LMOVE; waits for an element where there is none.", traits: [.movesElement, .noScriptInVersion1],
+            body: .write(blmove, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "blmpop", "timeout:d numkeys:i key:k... (LEFT | RIGHT) [COUNT count:i]",
+            arity: -5, [.write, .blocking], [.list], keys: [.counted(2, [.readWrite, .access, .delete])], group: .list,
+            since: "7.0.0",
+            complexity: "O(N+M) for N keys looked at and M elements returned",
+            summary: "As LMPOP; waits for an element where there is none.",
+            body: .write(blmpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "blpop", "key:k... timeout:d",
+            arity: -3, [.write, .blocking], [.list],
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .list, since: "2.0.0",
+            complexity: "O(N) for N keys looked at",
+            summary: "Removes and returns the first element of the first list that has any, or waits for one.",
+            traits: [.noScriptInVersion1],
+            body: .write(blpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "brpop", "key:k... timeout:d",
+            arity: -3, [.write, .blocking], [.list],
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .list, since: "2.0.0",
+            complexity: "O(N) for N keys looked at",
+            summary: "Removes and returns the last element of the first list that has any, or waits for one.",
+            traits: [.noScriptInVersion1],
+            body: .write(brpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "brpoplpush", "source:k destination:k timeout:d",
+            arity: 4, [.write, .denyOOM, .blocking], [.list],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], group: .list, since: "2.2.0",
+            complexity: "O(1)",
+            summary: "As RPOPLPUSH; waits for an element where there is none.", traits: [.movesElement, .noScriptInVersion1],
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`BLMOVE` with the `RIGHT` and `LEFT` arguments"),
+            body: .write(brpoplpush, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
+    private static func blpop(_ execution: Execution) { blockingPop(execution, .head) }
+    private static func brpop(_ execution: Execution) { blockingPop(execution, .tail) }
 
     private static func blockingPop(_ execution: Execution, _ end: ListValue.End) {
         let arguments = execution.arguments
@@ -30,16 +71,16 @@ extension ListCommands {
         execution.awaitData(Execution.Wish(type: .list, keys: keys, timeout: timeout))
     }
 
-    static func blmpop(_ execution: Execution) {
+    private static func blmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 2), let timeout = execution.timeoutArgument(1) else { return }
         if !pop(request, execution) {
             execution.awaitData(Execution.Wish(type: .list, keys: request.keys, timeout: timeout))
         }
     }
 
-    static func brpoplpush(_ execution: Execution) { blockingMove(execution, from: .tail, to: .head, timeoutAt: 3) }
+    private static func brpoplpush(_ execution: Execution) { blockingMove(execution, from: .tail, to: .head, timeoutAt: 3) }
 
-    static func blmove(_ execution: Execution) {
+    private static func blmove(_ execution: Execution) {
         guard let from = end(execution.arguments[3]), let to = end(execution.arguments[4]) else { return execution.syntaxError() }
         blockingMove(execution, from: from, to: to, timeoutAt: 5)
     }

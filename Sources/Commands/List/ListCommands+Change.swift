@@ -5,7 +5,52 @@ import Scripting
 
 // Changing elements in the middle, and moving between lists.
 extension ListCommands {
-    static func lset(_ execution: Execution) {
+    static let changeDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "linsert", "key:k (BEFORE | AFTER) pivot element",
+            arity: 5, [.write, .denyOOM], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
+            since: "2.2.0",
+            complexity: "O(N) for N elements before the pivot",
+            summary: "Inserts an element before or after the first one that equals a pivot.",
+            body: .write(linsert, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lmove", "source:k destination:k (LEFT | RIGHT) (LEFT | RIGHT)",
+            arity: 5, [.write, .denyOOM], [.list],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], group: .list, since: "6.2.0",
+            complexity: "O(1)",
+            summary: "Takes an element from one end of a list and pushes it to an end of another, or of the same.",
+            traits: [.movesElement],
+            body: .write(lmove, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lrem", "key:k count:i element",
+            arity: 4, [.write], [.list], keys: [.key(1, [.readWrite, .delete])], group: .list, since: "1.0.0",
+            complexity: "O(N) for N elements looked at",
+            summary: "Removes elements that equal a given one.", traits: [.undoesPop],
+            body: .write(lrem, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lset", "key:k index:i element",
+            arity: 4, [.write, .denyOOM], [.list], keys: [.key(1, [.readWrite, .update])], group: .list, since: "1.0.0",
+            complexity: "O(log N) and the walk through one chunk",
+            summary: "Replaces the element at an index.",
+            body: .write(lset, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "ltrim", "key:k start:i stop:i",
+            arity: 4, [.write], [.list], keys: [.key(1, [.readWrite, .delete])], group: .list, since: "1.0.0",
+            complexity: "O(N) for N elements removed",
+            summary: "Keeps only the elements between two indexes.",
+            body: .write(ltrim, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "rpoplpush", "source:k destination:k",
+            arity: 3, [.write, .denyOOM], [.list],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], group: .list, since: "1.2.0",
+            complexity: "O(1)",
+            summary: "Takes the last element of a list and pushes it in front of another, or of the same.",
+            traits: [.movesElement],
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`LMOVE` with the `RIGHT` and `LEFT` arguments"),
+            body: .write(rpoplpush, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
+    private static func lset(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.error("ERR no such key") }) else { return }
@@ -19,7 +64,7 @@ extension ListCommands {
         execution.reply.ok()
     }
 
-    static func ltrim(_ execution: Execution) {
+    private static func ltrim(_ execution: Execution) {
         guard let first = execution.integerArgument(2), let last = execution.integerArgument(3) else { return }
         let key = execution.arguments[1]
         let found = execution.write(ListValue.self, at: key)
@@ -37,7 +82,7 @@ extension ListCommands {
         removed(list, at: key, execution)
     }
 
-    static func lrem(_ execution: Execution) {
+    private static func lrem(_ execution: Execution) {
         let arguments = execution.arguments
         guard let wanted = execution.integerArgument(2) else { return }
         let limits = execution.limits
@@ -111,7 +156,7 @@ extension ListCommands {
         return places
     }
 
-    static func linsert(_ execution: Execution) {
+    private static func linsert(_ execution: Execution) {
         let arguments = execution.arguments
         let isAfter = arguments[2].equalsIgnoringCase("after")
         if !isAfter && !arguments[2].equalsIgnoringCase("before") { return execution.syntaxError() }
@@ -129,9 +174,9 @@ extension ListCommands {
 
     // MARK: moving
 
-    static func rpoplpush(_ execution: Execution) { move(execution, from: .tail, to: .head) }
+    private static func rpoplpush(_ execution: Execution) { move(execution, from: .tail, to: .head) }
 
-    static func lmove(_ execution: Execution) {
+    private static func lmove(_ execution: Execution) {
         guard let from = end(execution.arguments[3]), let to = end(execution.arguments[4]) else { return execution.syntaxError() }
         move(execution, from: from, to: to)
     }

@@ -5,6 +5,15 @@ import Scripting
 
 // LPOS: where elements are.
 extension ListCommands {
+    static let searchDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "lpos", "key:k element [RANK rank:i] [COUNT num-matches:i] [MAXLEN len:i]",
+            arity: -3, [.readonly], [.list], keys: [.key(1, [.readOnly, .access])], group: .list, since: "6.0.6",
+            complexity: "O(N) for N elements looked at",
+            summary: "Returns where elements equal to a given one are.",
+            body: .read(lpos, reply: .replicated, work: .argumentsAndReply))
+    ]
+
     private struct Search {
         /// The first match that counts, from 1.
         var skip = 0
@@ -15,7 +24,7 @@ extension ListCommands {
         var looks = 0
     }
 
-    static func lpos(_ execution: Execution) {
+    private static func lpos(_ execution: Execution) {
         guard let search = searchOptions(execution) else { return }
         let arguments = execution.arguments
         let found = execution.read(ListValue.self, at: arguments[1])

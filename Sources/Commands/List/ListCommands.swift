@@ -3,13 +3,86 @@ import Database
 import RESP
 
 // Pushing, popping, and reading by index.
-extension ListCommands {
+enum ListCommands {
+    static let definitions: [CommandDefinition] = .sorted(
+        basicDefinitions, blockingDefinitions, changeDefinitions, searchDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "lindex", "key:k index:i",
+            arity: 3, [.readonly], [.list], keys: [.key(1, [.readOnly, .access])], group: .list, since: "1.0.0",
+            complexity: "O(log N) and the walk through one chunk",
+            summary: "Returns the element at an index.",
+            body: .read(lindex, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "llen", "key:k",
+            arity: 2, [.readonly, .fast], [.list], keys: [.key(1, [.readOnly])], group: .list, since: "1.0.0",
+            complexity: "O(1)",
+            summary: "Counts the elements of a list.",
+            body: .read(llen, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lmpop", "numkeys:i key:k... (LEFT | RIGHT) [COUNT count:i]",
+            arity: -4, [.write], [.list], keys: [.counted(1, [.readWrite, .access, .delete])], group: .list,
+            since: "7.0.0",
+            complexity: "O(N+M) for N keys looked at and M elements returned",
+            summary: "Pops elements from the first list among several that has any.",
+            body: .write(lmpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lpop", "key:k [count:i]",
+            arity: -2, [.write, .fast], [.list], keys: [.key(1, [.readWrite, .access, .delete])], group: .list,
+            since: "1.0.0",
+            complexity: "O(N) for N elements returned",
+            summary: "Removes and returns the first elements of a list.",
+            body: .write(lpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lpush", "key:k element...",
+            arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
+            since: "1.0.0",
+            complexity: "O(N) for N elements",
+            summary: "Puts elements in front of a list; makes the key when it is absent.", traits: [.undoesPop],
+            body: .write(lpush, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lpushx", "key:k element...",
+            arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
+            since: "2.2.0",
+            complexity: "O(N) for N elements",
+            summary: "Puts elements in front of a list that exists.",
+            body: .write(lpushx, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "lrange", "key:k start:i stop:i",
+            arity: 4, [.readonly], [.list], keys: [.key(1, [.readOnly, .access])], group: .list, since: "1.0.0",
+            complexity: "O(log N + M) for M elements returned",
+            summary: "Returns the elements between two indexes.",
+            body: .read(lrange, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "rpop", "key:k [count:i]",
+            arity: -2, [.write, .fast], [.list], keys: [.key(1, [.readWrite, .access, .delete])], group: .list,
+            since: "1.0.0",
+            complexity: "O(N) for N elements returned",
+            summary: "Removes and returns the last elements of a list.",
+            body: .write(rpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "rpush", "key:k element...",
+            arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
+            since: "1.0.0",
+            complexity: "O(N) for N elements",
+            summary: "Puts elements behind a list; makes the key when it is absent.", traits: [.undoesPop],
+            body: .write(rpush, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "rpushx", "key:k element...",
+            arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
+            since: "2.2.0",
+            complexity: "O(N) for N elements",
+            summary: "Puts elements behind a list that exists.",
+            body: .write(rpushx, reply: .short, work: .argumentsAndReply)),
+    ]
+
     // MARK: pushing
 
-    static func lpush(_ execution: Execution) { push(execution, .head, onlyExisting: false) }
-    static func rpush(_ execution: Execution) { push(execution, .tail, onlyExisting: false) }
-    static func lpushx(_ execution: Execution) { push(execution, .head, onlyExisting: true) }
-    static func rpushx(_ execution: Execution) { push(execution, .tail, onlyExisting: true) }
+    private static func lpush(_ execution: Execution) { push(execution, .head, onlyExisting: false) }
+    private static func rpush(_ execution: Execution) { push(execution, .tail, onlyExisting: false) }
+    private static func lpushx(_ execution: Execution) { push(execution, .head, onlyExisting: true) }
+    private static func rpushx(_ execution: Execution) { push(execution, .tail, onlyExisting: true) }
 
     @inline(__always)
     private static func push(_ execution: Execution, _ end: ListValue.End, onlyExisting: Bool) {
@@ -67,8 +140,8 @@ extension ListCommands {
 
     // MARK: popping
 
-    static func lpop(_ execution: Execution) { pop(execution, .head) }
-    static func rpop(_ execution: Execution) { pop(execution, .tail) }
+    private static func lpop(_ execution: Execution) { pop(execution, .head) }
+    private static func rpop(_ execution: Execution) { pop(execution, .tail) }
 
     @inline(__always)
     private static func pop(_ execution: Execution, _ end: ListValue.End) {
@@ -143,7 +216,7 @@ extension ListCommands {
         }
     }
 
-    static func lmpop(_ execution: Execution) {
+    private static func lmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 1) else { return }
         if !pop(request, execution) { execution.reply.nullArray() }
     }
@@ -169,13 +242,13 @@ extension ListCommands {
 
     // MARK: reading
 
-    static func llen(_ execution: Execution) {
+    private static func llen(_ execution: Execution) {
         let found = execution.readCount(.list, at: execution.arguments[1])
         guard case .value(let count) = execution.found(found, { $0.integer(0) }) else { return }
         execution.reply.integer(count)
     }
 
-    static func lindex(_ execution: Execution) {
+    private static func lindex(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.read(ListValue.self, at: arguments[1])
         guard case .value(let list) = execution.found(found, { $0.null() }) else { return }
@@ -192,7 +265,7 @@ extension ListCommands {
         return start < end ? start..<end : 0..<0
     }
 
-    static func lrange(_ execution: Execution) {
+    private static func lrange(_ execution: Execution) {
         guard let first = execution.integerArgument(2), let last = execution.integerArgument(3) else { return }
         let found = execution.read(ListValue.self, at: execution.arguments[1])
         guard case .value(let list) = execution.found(found, { $0.array(0) }) else { return }

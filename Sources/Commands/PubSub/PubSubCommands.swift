@@ -2,23 +2,111 @@ import Base
 import Database
 import RESP
 
-extension PubSubCommands {
-    static func publish(_ execution: Execution) {
+enum PubSubCommands {
+    private static let listens: CommandFlags = [.pubsub, .noScript, .loading, .stale]
+    private static let asks: CommandFlags = [.pubsub, .loading, .stale]
+
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "kv.subscribe", "channel [FROM offset:i]",
+            arity: -2, listens, group: .coracle, since: "0.2.0",
+            complexity: "O(N) for N messages that come again",
+            summary: "Listens to a channel, from one of the messages on that are still kept.", access: .channel,
+            body: .write(subscribeFrom, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "psubscribe", "pattern:p...",
+            arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
+            summary: "Listens to all channels that match patterns.", access: .patterns,
+            body: .write(subscribeToPatterns, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "publish", "channel message",
+            arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], group: .pubsub, since: "2.0.0",
+            complexity: "O(N+M) for N receivers and M patterns that anybody listens to",
+            summary: "Sends a message to whoever listens to a channel, at any node.", kind: .publish, access: .channel,
+            body: .write(publish, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "pubsub", arity: -2, [], group: .pubsub, since: "2.8.0", complexity: "Depends on the subcommand.",
+            summary: "Tells who listens to what.",
+            subcommands: [
+                CommandDefinition(
+                    "channels", "[pattern:p]",
+                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels",
+                    summary: "Returns the channels that anybody listens to.",
+                    body: .read(channels, reply: .replicated, work: .subscriptions)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], group: .pubsub, since: "6.2.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(help, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "numpat", arity: 2, asks, group: .pubsub, since: "2.8.0", complexity: "O(1)",
+                    summary: "Returns the number of patterns that anybody listens to.",
+                    body: .read(patternCount, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "numsub", "[channel...]",
+                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels asked for",
+                    summary: "Returns how many listen to channels, patterns apart.",
+                    body: .read(channelSubscribers, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "shardchannels", "[pattern:p]",
+                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N shard channels",
+                    summary: "Returns the shard channels that anybody listens to.",
+                    body: .read(shardChannels, reply: .replicated, work: .subscriptions)),
+                CommandDefinition(
+                    "shardnumsub", "[shardchannel...]",
+                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels asked for",
+                    summary: "Returns how many listen to shard channels.",
+                    body: .read(shardSubscribers, reply: .replicated, work: .argumentsAndReply)),
+            ]),
+        CommandDefinition(
+            "punsubscribe", "[pattern:p...]",
+            arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
+            summary: "Listens to patterns no more.", access: .plain,
+            body: .write(unsubscribeFromPatterns, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "spublish", "shardchannel message",
+            arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], keys: [.key(1, .notKey)], group: .pubsub,
+            since: "7.0.0", complexity: "O(N) for N receivers",
+            summary: "Sends a message to whoever listens to a shard channel, at any node.",
+            kind: .shardPublish, access: .channel,
+            body: .write(publishToShard, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "ssubscribe", "shardchannel...",
+            arity: -2, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
+            complexity: "O(N) for N channels", summary: "Listens to shard channels.", access: .channels,
+            body: .write(subscribeToShard, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "subscribe", "channel...",
+            arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
+            summary: "Listens to channels.", access: .channels,
+            body: .write(subscribe, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "sunsubscribe", "[shardchannel...]",
+            arity: -1, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
+            complexity: "O(N) for N channels", summary: "Listens to shard channels no more.", access: .plain,
+            body: .write(unsubscribeFromShard, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "unsubscribe", "[channel...]",
+            arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
+            summary: "Listens to channels no more.", access: .plain,
+            body: .write(unsubscribe, reply: .short, work: .argumentsAndReply)),
+    ]
+
+    private static func publish(_ execution: Execution) {
         let receivers = execution.publish(execution.arguments[1], execution.arguments[2])
         execution.reply.integer(receivers)
     }
 
-    static func publishToShard(_ execution: Execution) {
+    private static func publishToShard(_ execution: Execution) {
         let receivers = execution.publish(execution.arguments[1], execution.arguments[2], isShard: true)
         execution.reply.integer(receivers)
     }
 
-    static func subscribe(_ execution: Execution) { listen(execution, .channel, "subscribe") }
-    static func subscribeToPatterns(_ execution: Execution) { listen(execution, .pattern, "psubscribe") }
-    static func subscribeToShard(_ execution: Execution) { listen(execution, .shard, "ssubscribe") }
-    static func unsubscribe(_ execution: Execution) { stopListening(execution, .channel, "unsubscribe") }
-    static func unsubscribeFromPatterns(_ execution: Execution) { stopListening(execution, .pattern, "punsubscribe") }
-    static func unsubscribeFromShard(_ execution: Execution) { stopListening(execution, .shard, "sunsubscribe") }
+    private static func subscribe(_ execution: Execution) { listen(execution, .channel, "subscribe") }
+    private static func subscribeToPatterns(_ execution: Execution) { listen(execution, .pattern, "psubscribe") }
+    private static func subscribeToShard(_ execution: Execution) { listen(execution, .shard, "ssubscribe") }
+    private static func unsubscribe(_ execution: Execution) { stopListening(execution, .channel, "unsubscribe") }
+    private static func unsubscribeFromPatterns(_ execution: Execution) { stopListening(execution, .pattern, "punsubscribe") }
+    private static func unsubscribeFromShard(_ execution: Execution) { stopListening(execution, .shard, "sunsubscribe") }
 
     private static func listen(_ execution: Execution, _ kind: TopicKind, _ word: StaticString) {
         let (client, arguments) = (execution.item.client, execution.arguments)
@@ -34,7 +122,7 @@ extension PubSubCommands {
     }
 
     /// KV.SUBSCRIBE channel [FROM offset]: also says which offset the first message has that comes.
-    static func subscribeFrom(_ execution: Execution) {
+    private static func subscribeFrom(_ execution: Execution) {
         let (client, arguments) = (execution.item.client, execution.arguments)
         if arguments.count != 2 && (arguments.count != 4 || !arguments[2].equalsIgnoringCase("from")) {
             return execution.syntaxError()
@@ -127,11 +215,13 @@ extension PubSubCommands {
 
     // MARK: PUBSUB
 
-    static func channels(_ execution: Execution) { list(execution, .channel) }
-    static func shardChannels(_ execution: Execution) { list(execution, .shard) }
-    static func channelSubscribers(_ execution: Execution) { countSubscribers(execution, .channel) }
-    static func shardSubscribers(_ execution: Execution) { countSubscribers(execution, .shard) }
-    static func patternCount(_ execution: Execution) { execution.reply.integer(execution.subscriptions.topicCounts.patterns) }
+    private static func channels(_ execution: Execution) { list(execution, .channel) }
+    private static func shardChannels(_ execution: Execution) { list(execution, .shard) }
+    private static func channelSubscribers(_ execution: Execution) { countSubscribers(execution, .channel) }
+    private static func shardSubscribers(_ execution: Execution) { countSubscribers(execution, .shard) }
+    private static func patternCount(_ execution: Execution) {
+        execution.reply.integer(execution.subscriptions.topicCounts.patterns)
+    }
 
     private static func list(_ execution: Execution, _ kind: TopicKind) {
         let arguments = execution.arguments
@@ -152,7 +242,7 @@ extension PubSubCommands {
         }
     }
 
-    static func help(_ execution: Execution) {
+    private static func help(_ execution: Execution) {
         CommandHelp.reply(
             "PUBSUB",
             [

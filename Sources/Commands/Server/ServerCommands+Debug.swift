@@ -4,7 +4,51 @@ import RESP
 
 // DEBUG subcommands that work on the data.
 extension ServerCommands {
-    static func debugObject(_ execution: Execution) {
+    static let debugDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "debug", arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+            complexity: "Depends on the subcommand.", summary: "Commands for tests and diagnosis.", hidesSubcommands: true,
+            traits: [.system],
+            subcommands: [
+                CommandDefinition(
+                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.",
+                    body: .read(debugDigest, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "digest-value", "[key:k...]",
+                    arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    complexity: "O(N) for N keys", summary: "Returns digests of the values of keys.",
+                    body: .read(debugDigestValue, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help),
+                CommandDefinition(
+                    "object", "key:k",
+                    arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    complexity: "O(1)", summary: "Returns how a value is kept.",
+                    body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "protocol", "type",
+                    arity: 3, [.admin, .loading, .stale], group: .server, since: "3.0.0", complexity: "O(1)",
+                    summary: "Replies with a value of a type, for tests of clients.",
+                    body: .read(debugProtocol, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "reload", "[option...]",
+                    arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    complexity: "O(N) for all data", summary: "Writes the state, reads it back and compares."),
+                CommandDefinition(
+                    "set-active-expire", "value:i",
+                    arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
+                    complexity: "O(1)", summary: "Turns the removal of expired keys at the end of log entries off and on.",
+                    body: .write(debugSetActiveExpire, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "sleep", "seconds:d",
+                    arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
+                    summary: "Stops the node for some seconds."),
+            ])
+    ]
+
+    private static func debugObject(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.error("ERR no such key") }
         let text = ByteBuffer()
         // No address: it would differ from node to node.
@@ -30,7 +74,7 @@ extension ServerCommands {
         return count + (count < 64 ? 1 : count < 16384 ? 2 : 5)
     }
 
-    static func debugDigest(_ execution: Execution) {
+    private static func debugDigest(_ execution: Execution) {
         var sum = Digest()
         for (number, keyspace) in execution.databases.enumerated() where keyspace.count > 0 {
             var digest = keyspace.digest(withVersions: false)
@@ -40,7 +84,7 @@ extension ServerCommands {
         replyDigest(execution, sum)
     }
 
-    static func debugDigestValue(_ execution: Execution) {
+    private static func debugDigestValue(_ execution: Execution) {
         let arguments = execution.arguments
         execution.reply.array(arguments.count - 2)
         for index in 2..<arguments.count {
@@ -69,7 +113,7 @@ extension ServerCommands {
     }
 
     /// A value of each type that the protocol has. Scripts may call it, too.
-    static func debugProtocol(_ execution: Execution) {
+    private static func debugProtocol(_ execution: Execution) {
         let reply = execution.reply
         switch execution.arguments[2].text.lowercased() {
         case "string": reply.bulk("Hello World")
@@ -104,7 +148,7 @@ extension ServerCommands {
         }
     }
 
-    static func debugSetActiveExpire(_ execution: Execution) {
+    private static func debugSetActiveExpire(_ execution: Execution) {
         guard let value = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
         execution.removesExpiredKeys = value != 0
         execution.reply.ok()

@@ -3,9 +3,42 @@ import Database
 import RESP
 
 extension ServerCommands {
+    static let memoryDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "memory", arity: -2, [], group: .server, since: "4.0.0",
+            complexity: "Depends on the subcommand.", summary: "Commands about memory.",
+            subcommands: [
+                CommandDefinition(
+                    "doctor", arity: 2, [], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Explains what is wrong with memory, if anything is.",
+                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
+                CommandDefinition(
+                    "malloc-stats", arity: 2, [], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Returns what the allocator tells of itself.",
+                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
+                CommandDefinition(
+                    "purge", arity: 2, [], group: .server, since: "4.0.0",
+                    complexity: "O(N) for N dropped entries, at most 200,000",
+                    summary: "Frees memory of dropped data at once; without it that is done in steps.",
+                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"]),
+                CommandDefinition(
+                    "stats", arity: 2, [], group: .server, since: "4.0.0",
+                    complexity: "O(N) for N connections of the node", summary: "Returns what memory is used for.",
+                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
+                CommandDefinition(
+                    "usage", "key:k [SAMPLES count:i]",
+                    arity: -3, [.readonly], keys: [.key(2, [.readOnly])], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Returns the memory that a key and its value take.",
+                    body: .read(memoryUsage, reply: .nodeSpecific, work: .argumentsAndReply)),
+            ])
+    ]
+
     /// MEMORY USAGE key [SAMPLES count]: bytes of the entry and its value. They are known without sampling; the count is
     /// checked and changes nothing.
-    static func memoryUsage(_ execution: Execution) {
+    private static func memoryUsage(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 {
             guard arguments.count == 5, arguments[3].equalsIgnoringCase("samples") else { return execution.syntaxError() }

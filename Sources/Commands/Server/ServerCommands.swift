@@ -3,17 +3,48 @@ import Database
 import RESP
 
 // Server commands that work on the data.
-extension ServerCommands {
-    static func dbsize(_ execution: Execution) { execution.reply.integer(execution.countOfLiving()) }
+enum ServerCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, debugDefinitions, localDefinitions, memoryDefinitions)
 
-    static func flushdb(_ execution: Execution) {
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "dbsize", arity: 1, [.readonly, .fast], [.keyspace], group: .server, since: "1.0.0",
+            complexity: "O(1), and O(N) for N keys that are due and not yet removed",
+            summary: "Counts the keys of the database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
+            body: .read(dbsize, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "flushall", "[ASYNC | SYNC]",
+            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
+            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of all databases.",
+            tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+            body: .write(flushall, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "flushdb", "[ASYNC | SYNC]",
+            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
+            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of the database.",
+            tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+            body: .write(flushdb, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "swapdb", "index1:i index2:i",
+            arity: 3, [.write, .fast], [.keyspace, .dangerous], group: .server, since: "4.0.0", complexity: "O(1)",
+            summary: "Swaps two databases for all connections.",
+            body: .write(swapdb, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "time", arity: 1, [.loading, .stale, .fast], group: .server, since: "2.6.0", complexity: "O(1)",
+            summary: "Returns the time in seconds and microseconds.", tips: ["nondeterministic_output"],
+            body: .read(time, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
+    private static func dbsize(_ execution: Execution) { execution.reply.integer(execution.countOfLiving()) }
+
+    private static func flushdb(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
         execution.flush(execution.keyspace)
         execution.forgetHandovers(from: execution.database)
         execution.reply.ok()
     }
 
-    static func flushall(_ execution: Execution) {
+    private static func flushall(_ execution: Execution) {
         if !flushModeIsValid(execution) { return }
         for keyspace in execution.databases { execution.flush(keyspace) }
         for database in 0..<Execution.databases { execution.forgetHandovers(from: database) }
@@ -29,7 +60,7 @@ extension ServerCommands {
         return false
     }
 
-    static func swapdb(_ execution: Execution) {
+    private static func swapdb(_ execution: Execution) {
         guard let first = execution.intArgument(1, error: "ERR invalid first DB index"),
             let second = execution.intArgument(2, error: "ERR invalid second DB index")
         else { return }
@@ -40,7 +71,7 @@ extension ServerCommands {
         execution.reply.ok()
     }
 
-    static func time(_ execution: Execution) {
+    private static func time(_ execution: Execution) {
         let now = execution.commandTime().microseconds
         execution.reply.array(2)
         execution.reply.bulk(decimal: now / 1_000_000)

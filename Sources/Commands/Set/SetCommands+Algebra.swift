@@ -4,6 +4,54 @@ import RESP
 
 // Intersections, unions and differences of sets.
 extension SetCommands {
+    static let algebraDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "sdiff", "key:k...",
+            arity: -2, [.readonly], [.set], keys: [.keys(from: 1, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members of all sets",
+            summary: "Returns the members of a set that none of the others has.", tips: ["nondeterministic_output_order"],
+            body: .read(sdiff, reply: .replicated, work: .firstKey)),
+        CommandDefinition(
+            "sdiffstore", "destination:k key:k...",
+            arity: -3, [.write, .denyOOM], [.set],
+            keys: [.key(1, [.overwrite, .update]), .keys(from: 2, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members of all sets",
+            summary: "Stores the members of a set that none of the others has.",
+            body: .write(sdiffstore, reply: .short, work: .firstKey)),
+        CommandDefinition(
+            "sinter", "key:k...",
+            arity: -2, [.readonly], [.set], keys: [.keys(from: 1, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N*M) for N members of the smallest of M sets",
+            summary: "Returns the members that all sets have.", tips: ["nondeterministic_output_order"],
+            body: .read(sinter, reply: .replicated, work: .smallestKey)),
+        CommandDefinition(
+            "sintercard", "numkeys:i key:k... [LIMIT limit:i]",
+            arity: -3, [.readonly], [.set], keys: [.counted(1, [.readOnly, .access])], group: .set, since: "7.0.0",
+            complexity: "O(N*M) for N members of the smallest of M sets",
+            summary: "Counts the members that all sets have.",
+            body: .read(sintercard, reply: .replicated, work: .intersectionCount)),
+        CommandDefinition(
+            "sinterstore", "destination:k key:k...",
+            arity: -3, [.write, .denyOOM], [.set],
+            keys: [.key(1, [.readWrite, .update]), .keys(from: 2, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N*M) for N members of the smallest of M sets",
+            summary: "Stores the members that all sets have.",
+            body: .write(sinterstore, reply: .short, work: .smallestKey)),
+        CommandDefinition(
+            "sunion", "key:k...",
+            arity: -2, [.readonly], [.set], keys: [.keys(from: 1, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members of all sets",
+            summary: "Returns the members that at least one of the sets has.", tips: ["nondeterministic_output_order"],
+            body: .read(sunion, reply: .replicated, work: .allKeys)),
+        CommandDefinition(
+            "sunionstore", "destination:k key:k...",
+            arity: -3, [.write, .denyOOM], [.set],
+            keys: [.key(1, [.overwrite, .update]), .keys(from: 2, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members of all sets",
+            summary: "Stores the members that at least one of the sets has.",
+            body: .write(sunionstore, reply: .short, work: .allKeys)),
+    ]
+
     /// What the sets of the keys at the arguments in `range` hold, nil for absent keys; valid until the next change. Nil after a wrong
     /// type was replied.
     private static func sets(_ execution: Execution, _ range: Range<Int>) -> [SetContent?]? {
@@ -80,7 +128,7 @@ extension SetCommands {
         return order.map { ordered[$0] }
     }
 
-    static func sinter(_ execution: Execution) {
+    private static func sinter(_ execution: Execution) {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
         let reply = execution.reply
         guard let ordered = bySize(sets) else { return reply.set(0) }
@@ -94,7 +142,7 @@ extension SetCommands {
         reply.end(set, count: count)
     }
 
-    static func sintercard(_ execution: Execution) {
+    private static func sintercard(_ execution: Execution) {
         let arguments = execution.arguments
         guard let keys = execution.integerArgument(1, in: 1 ... .max, error: "ERR numkeys should be greater than 0") else {
             return
@@ -122,7 +170,7 @@ extension SetCommands {
         execution.reply.integer(count)
     }
 
-    static func sinterstore(_ execution: Execution) {
+    private static func sinterstore(_ execution: Execution) {
         guard let sets = sets(execution, 2..<execution.arguments.count) else { return }
         let (seed, limits) = (execution.seed, execution.limits)
         guard let ordered = bySize(sets), let first = ordered.first else {
@@ -153,13 +201,13 @@ extension SetCommands {
         return result
     }
 
-    static func sunion(_ execution: Execution) {
+    private static func sunion(_ execution: Execution) {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
         if !execution.allowsWork(estimatedBytes(sets[...])) { return }
         replyAll(union(sets, execution), execution.reply)
     }
 
-    static func sunionstore(_ execution: Execution) {
+    private static func sunionstore(_ execution: Execution) {
         guard let sets = sets(execution, 2..<execution.arguments.count) else { return }
         if !execution.reserve(estimatedBytes(sets[...])) { return }
         store(union(sets, execution), "sunionstore", execution)
@@ -227,7 +275,7 @@ extension SetCommands {
         return result
     }
 
-    static func sdiff(_ execution: Execution) {
+    private static func sdiff(_ execution: Execution) {
         guard let sets = sets(execution, 1..<execution.arguments.count) else { return }
         let reply = execution.reply
         guard let (first, others) = minuend(sets) else { return reply.set(0) }
@@ -244,7 +292,7 @@ extension SetCommands {
         reply.end(set, count: count)
     }
 
-    static func sdiffstore(_ execution: Execution) {
+    private static func sdiffstore(_ execution: Execution) {
         guard let sets = sets(execution, 2..<execution.arguments.count) else { return }
         if !execution.reserve(estimatedBytes(sets.prefix(1))) { return }
         store(difference(sets, execution), "sdiffstore", execution)

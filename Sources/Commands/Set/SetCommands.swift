@@ -3,8 +3,77 @@ import Database
 import RESP
 
 // Single sets.
-extension SetCommands {
-    static func sadd(_ execution: Execution) {
+enum SetCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, algebraDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "sadd", "key:k member...",
+            arity: -3, [.write, .denyOOM, .fast], [.set], keys: [.key(1, [.readWrite, .insert])], group: .set,
+            since: "1.0.0",
+            complexity: "O(N) for N members",
+            summary: "Adds members to a set; returns how many are new.",
+            body: .write(sadd, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "scard", "key:k",
+            arity: 2, [.readonly, .fast], [.set], keys: [.key(1, [.readOnly])], group: .set, since: "1.0.0",
+            complexity: "O(1)",
+            summary: "Counts the members of a set.",
+            body: .read(scard, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "sismember", "key:k member",
+            arity: 3, [.readonly, .fast], [.set], keys: [.key(1, [.readOnly])], group: .set, since: "1.0.0",
+            complexity: "O(1)",
+            summary: "Tells whether a set has a member.",
+            body: .read(sismember, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "smembers", "key:k",
+            arity: 2, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members",
+            summary: "Returns all members of a set.", tips: ["nondeterministic_output_order"],
+            body: .read(smembers, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "smismember", "key:k member...",
+            arity: -3, [.readonly, .fast], [.set], keys: [.key(1, [.readOnly, .access])], group: .set,
+            since: "6.2.0",
+            complexity: "O(N) for N members asked for",
+            summary: "Tells of several members whether a set has them.",
+            body: .read(smismember, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "smove", "source:k destination:k member",
+            arity: 4, [.write, .fast], [.set],
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], group: .set, since: "1.0.0",
+            complexity: "O(1)",
+            summary: "Moves a member from one set to another.",
+            body: .write(smove, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "spop", "key:k [count:i]",
+            arity: -2, [.write, .fast], [.set], keys: [.key(1, [.readWrite, .access, .delete])], group: .set,
+            since: "1.0.0",
+            complexity: "O(N) for N members returned",
+            summary: "Removes and returns members chosen at random.", tips: ["nondeterministic_output"],
+            body: .write(spop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "srandmember", "key:k [count:i]",
+            arity: -2, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members returned, times the logarithm of the set's size",
+            summary: "Returns members chosen at random.", tips: ["nondeterministic_output"],
+            body: .read(srandmember, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "srem", "key:k member...",
+            arity: -3, [.write, .fast], [.set], keys: [.key(1, [.readWrite, .delete])], group: .set, since: "1.0.0",
+            complexity: "O(N) for N members",
+            summary: "Removes members from a set; the key goes with the last one.",
+            body: .write(srem, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "sscan", "key:k \(ArgumentSyntax.scan)",
+            arity: -3, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "2.8.0",
+            complexity: "O(1) for a call, O(N) for a whole scan of N members",
+            summary: "Returns some of a set's members and where to go on.", tips: ["nondeterministic_output"],
+            body: .read(sscan, reply: .replicated, work: .scan)),
+    ]
+
+    private static func sadd(_ execution: Execution) {
         let arguments = execution.arguments
         let (seed, limits) = (execution.seed, execution.limits)
         let isThere = execution.change(SetValue.self, at: arguments[1]) { set in
@@ -32,7 +101,7 @@ extension SetCommands {
         return added
     }
 
-    static func srem(_ execution: Execution) {
+    private static func srem(_ execution: Execution) {
         let arguments = execution.arguments
         let isThere = execution.change(SetValue.self, at: arguments[1]) { set in
             var removed = 0
@@ -46,7 +115,7 @@ extension SetCommands {
         if !isThere { execution.reply.integer(0) }
     }
 
-    static func smove(_ execution: Execution) {
+    private static func smove(_ execution: Execution) {
         let arguments = execution.arguments
         let seed = execution.seed
         let found = execution.write(SetValue.self, at: arguments[1])
@@ -77,13 +146,13 @@ extension SetCommands {
 
     // MARK: reading
 
-    static func scard(_ execution: Execution) {
+    private static func scard(_ execution: Execution) {
         let found = execution.readCount(.set, at: execution.arguments[1])
         guard case .value(let count) = execution.found(found, { $0.integer(0) }) else { return }
         execution.reply.integer(count)
     }
 
-    static func sismember(_ execution: Execution) {
+    private static func sismember(_ execution: Execution) {
         let arguments = execution.arguments
         switch execution.readSet(at: arguments[1]) {
         case .wrongType: return
@@ -94,7 +163,7 @@ extension SetCommands {
         }
     }
 
-    static func smismember(_ execution: Execution) {
+    private static func smismember(_ execution: Execution) {
         let arguments = execution.arguments
         var set: SetContent?
         switch execution.readSet(at: arguments[1]) {
@@ -109,7 +178,7 @@ extension SetCommands {
         }
     }
 
-    static func smembers(_ execution: Execution) {
+    private static func smembers(_ execution: Execution) {
         let found = execution.readSet(at: execution.arguments[1])
         guard case .value(let set) = execution.found(found, { $0.set(0) }) else { return }
         replyAll(set, execution.reply)
@@ -129,7 +198,7 @@ extension SetCommands {
         }
     }
 
-    static func sscan(_ execution: Execution) {
+    private static func sscan(_ execution: Execution) {
         guard let cursor = execution.scanCursor() else { return }
         let set: SetValue
         switch execution.read(SetValue.self, at: execution.arguments[1]) {
@@ -151,7 +220,7 @@ extension SetCommands {
 
     // MARK: choosing at random
 
-    static func spop(_ execution: Execution) {
+    private static func spop(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 { return execution.syntaxError() }
         if arguments.count == 3 { return popMany(execution) }
@@ -187,7 +256,7 @@ extension SetCommands {
         execution.changed(set, at: key)
     }
 
-    static func srandmember(_ execution: Execution) {
+    private static func srandmember(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 { return execution.syntaxError() }
         let reply = execution.reply

@@ -4,10 +4,42 @@ import RESP
 
 // SORT. Elements with equal keys go by their bytes, and after that by the order in which they stood: the result depends on the data
 // alone. Texts are compared byte by byte, whatever the locale.
-extension SortCommands {
-    static func sort(_ execution: Execution) { run(execution, isReadOnly: false) }
+enum SortCommands {
+    private static let complexity = "O(N+M*log(M)) for N elements of which M are returned; O(N) without sorting"
 
-    static func sortReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
+    /// The keys of BY and GET follow from the elements.
+    private static let elements = KeySpecification(
+        [.readOnly, .access], begin: .unknown(option: nil, values: [:]), find: .range(last: 0, step: 1, limit: 0))
+
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "sort",
+            "key:k [BY by-pattern:p] [LIMIT (offset:i count:i)] [GET get-pattern:p++] [ASC | DESC] [ALPHA] "
+                + "[STORE destination:k]",
+            arity: -2, [.write, .denyOOM], [.set, .sortedSet, .list, .dangerous],
+            keys: [
+                .key(1, [.readOnly, .access]),
+                elements,
+                KeySpecification(
+                    [.overwrite, .update], begin: .unknown(option: "STORE", values: ["limit": 2, "get": 1, "by": 1]),
+                    find: .range(last: 0, step: 1, limit: 0)),
+            ],
+            group: .generic, since: "1.0.0", complexity: complexity,
+            summary: "Sorts a list, set or sorted set by its elements or by other keys; returns or stores the result.",
+            access: .sort, readsWithout: ["store"],
+            body: .write(sort, reply: .short, work: .sort)),
+        CommandDefinition(
+            "sort_ro",
+            "key:k [BY by-pattern:p] [LIMIT (offset:i count:i)] [GET get-pattern:p++] [ASC | DESC] [ALPHA]",
+            arity: -2, [.readonly], [.set, .sortedSet, .list, .dangerous],
+            keys: [.key(1, [.readOnly, .access]), elements], group: .generic, since: "7.0.0", complexity: complexity,
+            summary: "Sorts a list, set or sorted set by its elements or by other keys, without storing.", access: .plain,
+            body: .read(sortReadOnly, reply: .replicated, work: .sort)),
+    ]
+
+    private static func sort(_ execution: Execution) { run(execution, isReadOnly: false) }
+
+    private static func sortReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
 
     /// The words of the command.
     private struct Options {

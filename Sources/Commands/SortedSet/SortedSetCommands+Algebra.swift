@@ -4,6 +4,60 @@ import RESP
 
 // Unions, intersections and differences of sorted sets and sets.
 extension SortedSetCommands {
+    private static let weighted = "numkeys:i key:k... [WEIGHTS weight:d...] [AGGREGATE (SUM | MIN | MAX)]"
+
+    static let algebraDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "zdiff", "numkeys:i key:k... [WITHSCORES]",
+            arity: -3, [.readonly], [.sortedSet], keys: [.counted(1, [.readOnly, .access])], group: .sortedSet,
+            since: "6.2.0",
+            complexity: "O(L + (N-K) log N) for L members of all sets, N of the first, K of the result",
+            summary: "Returns the members of a sorted set that none of the others has.",
+            body: .read(zdiff, reply: .replicated, work: .firstKey)),
+        CommandDefinition(
+            "zdiffstore", "destination:k numkeys:i key:k...",
+            arity: -4, [.write, .denyOOM], [.sortedSet],
+            keys: [.key(1, [.overwrite, .update]), .counted(2, [.readOnly, .access])], group: .sortedSet, since: "6.2.0",
+            complexity: "O(L + (N-K) log N) for L members of all sets, N of the first, K of the result",
+            summary: "Stores the members of a sorted set that none of the others has.",
+            body: .write(zdiffstore, reply: .short, work: .firstKey)),
+        CommandDefinition(
+            "zinter", "\(weighted) [WITHSCORES]",
+            arity: -3, [.readonly], [.sortedSet], keys: [.counted(1, [.readOnly, .access])], group: .sortedSet,
+            since: "6.2.0",
+            complexity: "O(N*K + M log M) for N members of the smallest of K sets and M of the result",
+            summary: "Returns the members that all sets have, with their scores combined.",
+            body: .read(zinter, reply: .replicated, work: .smallestKey)),
+        CommandDefinition(
+            "zintercard", "numkeys:i key:k... [LIMIT limit:i]",
+            arity: -3, [.readonly], [.sortedSet], keys: [.counted(1, [.readOnly, .access])], group: .sortedSet,
+            since: "7.0.0",
+            complexity: "O(N*K) for N members of the smallest of K sets",
+            summary: "Counts the members that all sets have.",
+            body: .read(zintercard, reply: .replicated, work: .intersectionCount)),
+        CommandDefinition(
+            "zinterstore", "destination:k \(weighted)",
+            arity: -4, [.write, .denyOOM], [.sortedSet],
+            keys: [.key(1, [.overwrite, .update]), .counted(2, [.readOnly, .access])], group: .sortedSet, since: "2.0.0",
+            complexity: "O(N*K + M log M) for N members of the smallest of K sets and M of the result",
+            summary: "Stores the members that all sets have, with their scores combined.",
+            body: .write(zinterstore, reply: .short, work: .smallestKey)),
+        CommandDefinition(
+            "zunion", "\(weighted) [WITHSCORES]",
+            arity: -3, [.readonly], [.sortedSet], keys: [.counted(1, [.readOnly, .access])], group: .sortedSet,
+            since: "6.2.0",
+            complexity: "O(N + M log M) for N members of all sets and M of the result",
+            summary: "Returns the members that at least one of the sets has, with their scores combined.",
+            body: .read(zunion, reply: .replicated, work: .allKeys)),
+        CommandDefinition(
+            "zunionstore", "destination:k \(weighted)",
+            arity: -4, [.write, .denyOOM], [.sortedSet],
+            keys: [.key(1, [.overwrite, .update]), .counted(2, [.readOnly, .access])], group: .sortedSet, since: "2.0.0",
+            complexity: "O(N + M log M) for N members of all sets and M of the result",
+            summary: "Stores the members that at least one of the sets has, with their scores combined.",
+            body: .write(zunionstore, reply: .short, work: .allKeys)),
+    ]
+
     private enum Operation { case union, intersection, difference }
 
     private enum Aggregate { case sum, min, max }
@@ -72,14 +126,14 @@ extension SortedSetCommands {
         var limit = 0
     }
 
-    static func zunion(_ execution: Execution) { combine(execution, .union, keysAt: 1) }
-    static func zinter(_ execution: Execution) { combine(execution, .intersection, keysAt: 1) }
-    static func zdiff(_ execution: Execution) { combine(execution, .difference, keysAt: 1) }
-    static func zunionstore(_ execution: Execution) { combine(execution, .union, keysAt: 2) }
-    static func zinterstore(_ execution: Execution) { combine(execution, .intersection, keysAt: 2) }
-    static func zdiffstore(_ execution: Execution) { combine(execution, .difference, keysAt: 2) }
+    private static func zunion(_ execution: Execution) { combine(execution, .union, keysAt: 1) }
+    private static func zinter(_ execution: Execution) { combine(execution, .intersection, keysAt: 1) }
+    private static func zdiff(_ execution: Execution) { combine(execution, .difference, keysAt: 1) }
+    private static func zunionstore(_ execution: Execution) { combine(execution, .union, keysAt: 2) }
+    private static func zinterstore(_ execution: Execution) { combine(execution, .intersection, keysAt: 2) }
+    private static func zdiffstore(_ execution: Execution) { combine(execution, .difference, keysAt: 2) }
 
-    static func zintercard(_ execution: Execution) {
+    private static func zintercard(_ execution: Execution) {
         guard let request = request(execution, .intersection, keysAt: 1, countsOnly: true) else { return }
         var count = 0
         withExtendedLifetime(request.owners) {

@@ -4,8 +4,34 @@ import RESP
 
 // Pops that wait where there is nothing to take.
 extension SortedSetCommands {
-    static func bzpopmin(_ execution: Execution) { blockingPop(execution, highest: false) }
-    static func bzpopmax(_ execution: Execution) { blockingPop(execution, highest: true) }
+    static let blockingDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "bzmpop", "timeout:d numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
+            arity: -5, [.write, .blocking], [.sortedSet], keys: [.counted(2, [.readWrite, .access, .delete])],
+            group: .sortedSet, since: "7.0.0",
+            complexity: "O(K + M log N) for K keys looked at and M members returned",
+            summary: "As ZMPOP; waits for a member where there is none.",
+            body: .write(bzmpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "bzpopmax", "key:k... timeout:d",
+            arity: -3, [.write, .fast, .blocking], [.sortedSet],
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .sortedSet, since: "5.0.0",
+            complexity: "O(log N)",
+            summary: "Removes and returns the highest member of the first sorted set that has any, or waits for one.",
+            traits: [.noScriptInVersion1],
+            body: .write(bzpopmax, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "bzpopmin", "key:k... timeout:d",
+            arity: -3, [.write, .fast, .blocking], [.sortedSet],
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .sortedSet, since: "5.0.0",
+            complexity: "O(log N)",
+            summary: "Removes and returns the lowest member of the first sorted set that has any, or waits for one.",
+            traits: [.noScriptInVersion1],
+            body: .write(bzpopmin, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
+    private static func bzpopmin(_ execution: Execution) { blockingPop(execution, highest: false) }
+    private static func bzpopmax(_ execution: Execution) { blockingPop(execution, highest: true) }
 
     private static func blockingPop(_ execution: Execution, highest: Bool) {
         let arguments = execution.arguments
@@ -26,7 +52,7 @@ extension SortedSetCommands {
         execution.awaitData(Execution.Wish(type: .sortedSet, keys: keys, timeout: timeout))
     }
 
-    static func bzmpop(_ execution: Execution) {
+    private static func bzmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 2), let timeout = execution.timeoutArgument(1) else { return }
         if !pop(request, execution) {
             execution.awaitData(Execution.Wish(type: .sortedSet, keys: request.keys, timeout: timeout))

@@ -4,12 +4,111 @@ import RESP
 
 // Ranges: returned, stored, removed; and popping from either end.
 extension SortedSetCommands {
-    static func zrange(_ execution: Execution) { replyRange(execution, by: nil, isReversed: nil) }
-    static func zrevrange(_ execution: Execution) { replyRange(execution, by: .rank, isReversed: true) }
-    static func zrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: false) }
-    static func zrevrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: true) }
-    static func zrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: false) }
-    static func zrevrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: true) }
+    static let rangeDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "zmpop", "numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
+            arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], group: .sortedSet,
+            since: "7.0.0",
+            complexity: "O(K + M log N) for K keys looked at and M members returned",
+            summary: "Pops members from the first sorted set among several that has any.",
+            body: .write(zmpop, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zpopmax", "key:k [count:i]",
+            arity: -2, [.write, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .access, .delete])],
+            group: .sortedSet, since: "5.0.0",
+            complexity: "O(M log N) for M members returned",
+            summary: "Removes and returns the members with the highest scores.",
+            body: .write(zpopmax, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zpopmin", "key:k [count:i]",
+            arity: -2, [.write, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .access, .delete])],
+            group: .sortedSet, since: "5.0.0",
+            complexity: "O(M log N) for M members returned",
+            summary: "Removes and returns the members with the lowest scores.",
+            body: .write(zpopmin, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrange", "key:k start stop [BYSCORE | BYLEX] [REV] [LIMIT (offset:i count:i)] [WITHSCORES]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members in a range of ranks, scores or names.",
+            body: .read(zrange, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrangebylex", "key:k min max [LIMIT (offset:i count:i)]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.8.9",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members between two, where all scores are equal.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`ZRANGE` with the `BYLEX` argument"),
+            body: .read(zrangebylex, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrangebyscore", "key:k min:d max:d [WITHSCORES] [LIMIT (offset:i count:i)]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "1.0.5",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members whose scores are in a range.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`ZRANGE` with the `BYSCORE` argument"),
+            body: .read(zrangebyscore, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrangestore", "dst:k src:k min max [BYSCORE | BYLEX] [REV] [LIMIT (offset:i count:i)]",
+            arity: -5, [.write, .denyOOM], [.sortedSet],
+            keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], group: .sortedSet, since: "6.2.0",
+            complexity: "O(log N + M) for M members stored",
+            summary: "Stores the members in a range of ranks, scores or names.",
+            body: .write(zrangestore, reply: .short, work: .result)),
+        CommandDefinition(
+            "zremrangebylex", "key:k min max",
+            arity: 4, [.write], [.sortedSet], keys: [.key(1, [.readWrite, .delete])], group: .sortedSet,
+            since: "2.8.9",
+            complexity: "O(log N + M) for M members removed",
+            summary: "Removes the members between two, where all scores are equal.",
+            body: .write(zremrangebylex, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zremrangebyrank", "key:k start:i stop:i",
+            arity: 4, [.write], [.sortedSet], keys: [.key(1, [.readWrite, .delete])], group: .sortedSet,
+            since: "2.0.0",
+            complexity: "O(log N + M) for M members removed",
+            summary: "Removes the members in a range of ranks.",
+            body: .write(zremrangebyrank, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zremrangebyscore", "key:k min:d max:d",
+            arity: 4, [.write], [.sortedSet], keys: [.key(1, [.readWrite, .delete])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(log N + M) for M members removed",
+            summary: "Removes the members whose scores are in a range.",
+            body: .write(zremrangebyscore, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrevrange", "key:k start:i stop:i [WITHSCORES]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members in a range of ranks from the highest score.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`ZRANGE` with the `REV` argument"),
+            body: .read(zrevrange, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrevrangebylex", "key:k max min [LIMIT (offset:i count:i)]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.8.9",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members between two backwards, where all scores are equal.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`ZRANGE` with the `REV` and `BYLEX` arguments"),
+            body: .read(zrevrangebylex, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrevrangebyscore", "key:k max:d min:d [WITHSCORES] [LIMIT (offset:i count:i)]",
+            arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.2.0",
+            complexity: "O(log N + M) for M members returned",
+            summary: "Returns the members whose scores are in a range, highest first.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`ZRANGE` with the `REV` and `BYSCORE` arguments"),
+            body: .read(zrevrangebyscore, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
+    private static func zrange(_ execution: Execution) { replyRange(execution, by: nil, isReversed: nil) }
+    private static func zrevrange(_ execution: Execution) { replyRange(execution, by: .rank, isReversed: true) }
+    private static func zrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: false) }
+    private static func zrevrangebyscore(_ execution: Execution) { replyRange(execution, by: .score, isReversed: true) }
+    private static func zrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: false) }
+    private static func zrevrangebylex(_ execution: Execution) { replyRange(execution, by: .member, isReversed: true) }
 
     private static func replyRange(_ execution: Execution, by: SortedSetRange.By?, isReversed: Bool?) {
         guard let range = SortedSetRange.parse(execution, from: 2, by: by, isReversed: isReversed, stores: false) else { return }
@@ -23,7 +122,7 @@ extension SortedSetCommands {
         }
     }
 
-    static func zrangestore(_ execution: Execution) {
+    private static func zrangestore(_ execution: Execution) {
         guard let range = SortedSetRange.parse(execution, from: 3, by: nil, isReversed: nil, stores: true) else { return }
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
         let result = SortedSetValue()
@@ -58,19 +157,19 @@ extension SortedSetCommands {
 
     // MARK: removing
 
-    static func zremrangebyrank(_ execution: Execution) {
+    private static func zremrangebyrank(_ execution: Execution) {
         guard let first = execution.integerArgument(2), let last = execution.integerArgument(3) else { return }
         remove(execution, "zremrangebyrank") { ListCommands.range(first, last, count: $0.count) }
     }
 
-    static func zremrangebyscore(_ execution: Execution) {
+    private static func zremrangebyscore(_ execution: Execution) {
         guard let range = ScoreRange(execution.arguments[2], execution.arguments[3]) else {
             return execution.reply.error("ERR min or max is not a float")
         }
         remove(execution, "zremrangebyscore") { range.ranks(in: $0) }
     }
 
-    static func zremrangebylex(_ execution: Execution) {
+    private static func zremrangebylex(_ execution: Execution) {
         guard let range = MemberRange(execution.arguments[2], execution.arguments[3]) else {
             return execution.reply.error("ERR min or max not valid string range item")
         }
@@ -104,8 +203,8 @@ extension SortedSetCommands {
 
     // MARK: popping
 
-    static func zpopmin(_ execution: Execution) { pop(execution, highest: false) }
-    static func zpopmax(_ execution: Execution) { pop(execution, highest: true) }
+    private static func zpopmin(_ execution: Execution) { pop(execution, highest: false) }
+    private static func zpopmax(_ execution: Execution) { pop(execution, highest: true) }
 
     private static func pop(_ execution: Execution, highest: Bool) {
         let arguments = execution.arguments
@@ -180,7 +279,7 @@ extension SortedSetCommands {
         }
     }
 
-    static func zmpop(_ execution: Execution) {
+    private static func zmpop(_ execution: Execution) {
         guard let request = PopRequest(execution, at: 1) else { return }
         if !pop(request, execution) { execution.reply.nullArray() }
     }

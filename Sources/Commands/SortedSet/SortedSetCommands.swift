@@ -3,7 +3,96 @@ import Database
 import RESP
 
 // Adding, removing, and asking about single members.
-extension SortedSetCommands {
+enum SortedSetCommands {
+    static let definitions: [CommandDefinition] = .sorted(
+        basicDefinitions, algebraDefinitions, blockingDefinitions, rangeDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "zadd", "key:k [NX | XX] [GT | LT] [CH] [INCR] (score:d member)...",
+            arity: -4, [.write, .denyOOM, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .update])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(log N) for each member",
+            summary: "Adds members with scores, or changes the scores of members that are there.", traits: [.undoesPop],
+            body: .write(zadd, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zcard", "key:k",
+            arity: 2, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly])], group: .sortedSet, since: "1.2.0",
+            complexity: "O(1)",
+            summary: "Counts the members of a sorted set.",
+            body: .read(zcard, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zcount", "key:k min:d max:d",
+            arity: 4, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.0.0",
+            complexity: "O(log N)",
+            summary: "Counts the members whose scores are in a range.",
+            body: .read(zcount, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zincrby", "key:k increment:d member",
+            arity: 4, [.write, .denyOOM, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .sortedSet, since: "1.2.0",
+            complexity: "O(log N)",
+            summary: "Adds to the score of a member; an absent one counts as 0.",
+            body: .write(zincrby, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zlexcount", "key:k min max",
+            arity: 4, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.8.9",
+            complexity: "O(log N)",
+            summary: "Counts the members between two, where all scores are equal.",
+            body: .read(zlexcount, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zmscore", "key:k member...",
+            arity: -3, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "6.2.0",
+            complexity: "O(N) for N members asked for",
+            summary: "Returns the scores of several members.",
+            body: .read(zmscore, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrandmember", "key:k [count:i [WITHSCORES]]",
+            arity: -2, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "6.2.0",
+            complexity: "O(M log N) for M members returned",
+            summary: "Returns members chosen at random.", tips: ["nondeterministic_output"],
+            body: .read(zrandmember, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrank", "key:k member [WITHSCORE]",
+            arity: -3, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.0.0",
+            complexity: "O(log N)",
+            summary: "Returns the rank of a member from the lowest score.",
+            body: .read(zrank, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrem", "key:k member...",
+            arity: -3, [.write, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .delete])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(M log N) for M members",
+            summary: "Removes members; the key goes with the last one.",
+            body: .write(zrem, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zrevrank", "key:k member [WITHSCORE]",
+            arity: -3, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.0.0",
+            complexity: "O(log N)",
+            summary: "Returns the rank of a member from the highest score.",
+            body: .read(zrevrank, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "zscan", "key:k \(ArgumentSyntax.scan)",
+            arity: -3, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "2.8.0",
+            complexity: "O(1) for a call, O(N) for a whole scan of N members",
+            summary: "Returns some of a sorted set's members with scores and where to go on.", tips: ["nondeterministic_output"],
+            body: .read(zscan, reply: .replicated, work: .scan)),
+        CommandDefinition(
+            "zscore", "key:k member",
+            arity: 3, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
+            since: "1.2.0",
+            complexity: "O(1)",
+            summary: "Returns the score of a member.",
+            body: .read(zscore, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     /// The options of ZADD.
     private struct AddOptions: OptionSet {
         let rawValue: Int
@@ -31,7 +120,7 @@ extension SortedSetCommands {
         if isNew { execution.setCollection(key, value) } else { execution.changed(value, at: key) }
     }
 
-    static func zadd(_ execution: Execution) {
+    private static func zadd(_ execution: Execution) {
         let arguments = execution.arguments
         var options: AddOptions = []
         var index = 2
@@ -54,7 +143,7 @@ extension SortedSetCommands {
         return word.equalsIgnoringCase("incr") ? .increments : nil
     }
 
-    static func zincrby(_ execution: Execution) {
+    private static func zincrby(_ execution: Execution) {
         // Redis reads options of ZADD here too, and then has a member too few.
         if addOption(execution.arguments[2]) != nil { return execution.syntaxError() }
         add(execution, from: 2, .increments)
@@ -142,7 +231,7 @@ extension SortedSetCommands {
         return .updated(score)
     }
 
-    static func zrem(_ execution: Execution) {
+    private static func zrem(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(SortedSetValue.self, at: arguments[1])
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
@@ -157,13 +246,13 @@ extension SortedSetCommands {
 
     // MARK: reading
 
-    static func zcard(_ execution: Execution) {
+    private static func zcard(_ execution: Execution) {
         let found = execution.readCount(.sortedSet, at: execution.arguments[1])
         guard case .value(let count) = execution.found(found, { $0.integer(0) }) else { return }
         execution.reply.integer(count)
     }
 
-    static func zscore(_ execution: Execution) {
+    private static func zscore(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.read(SortedSetValue.self, at: arguments[1])
         guard case .value(let value) = execution.found(found, { $0.null() }) else { return }
@@ -171,7 +260,7 @@ extension SortedSetCommands {
         execution.reply.score(score)
     }
 
-    static func zmscore(_ execution: Execution) {
+    private static func zmscore(_ execution: Execution) {
         let arguments = execution.arguments
         var value: SortedSetValue?
         switch execution.read(SortedSetValue.self, at: arguments[1]) {
@@ -189,8 +278,8 @@ extension SortedSetCommands {
         }
     }
 
-    static func zrank(_ execution: Execution) { rank(execution, isReversed: false) }
-    static func zrevrank(_ execution: Execution) { rank(execution, isReversed: true) }
+    private static func zrank(_ execution: Execution) { rank(execution, isReversed: false) }
+    private static func zrevrank(_ execution: Execution) { rank(execution, isReversed: true) }
 
     private static func rank(_ execution: Execution, isReversed: Bool) {
         let arguments = execution.arguments
@@ -208,7 +297,7 @@ extension SortedSetCommands {
         if withScore { reply.score(score) }
     }
 
-    static func zcount(_ execution: Execution) {
+    private static func zcount(_ execution: Execution) {
         let arguments = execution.arguments
         guard let range = ScoreRange(arguments[2], arguments[3]) else {
             return execution.reply.error("ERR min or max is not a float")
@@ -218,7 +307,7 @@ extension SortedSetCommands {
         execution.reply.integer(range.ranks(in: value).count)
     }
 
-    static func zlexcount(_ execution: Execution) {
+    private static func zlexcount(_ execution: Execution) {
         let arguments = execution.arguments
         guard let range = MemberRange(arguments[2], arguments[3]) else {
             return execution.reply.error("ERR min or max not valid string range item")
@@ -230,7 +319,7 @@ extension SortedSetCommands {
 
     // MARK: random members and scanning
 
-    static func zrandmember(_ execution: Execution) {
+    private static func zrandmember(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 2 { return randomMembers(execution) }
         let found = execution.read(SortedSetValue.self, at: arguments[1])
@@ -286,7 +375,7 @@ extension SortedSetCommands {
         if withScores { reply.score(score) }
     }
 
-    static func zscan(_ execution: Execution) {
+    private static func zscan(_ execution: Execution) {
         guard let cursor = execution.scanCursor() else { return }
         let value: SortedSetValue
         switch execution.read(SortedSetValue.self, at: execution.arguments[1]) {

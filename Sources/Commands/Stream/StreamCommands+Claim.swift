@@ -4,6 +4,26 @@ import RESP
 
 // Taking over what is pending for another consumer.
 extension StreamCommands {
+    static let claimDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xautoclaim", "key:k group consumer min-idle-time start [COUNT count:i] [JUSTID]",
+            arity: -6, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .access, .delete])], group: .stream,
+            since: "6.2.0",
+            complexity: "O(M log N) for M pending entries looked at",
+            summary: "Takes over pending entries that were idle for long, of whatever consumer.",
+            tips: ["nondeterministic_output"],
+            body: .write(xautoclaim, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xclaim",
+            "key:k group consumer min-idle-time id... [IDLE ms:i] [TIME unix-time-milliseconds:t] "
+                + "[RETRYCOUNT count:i] [FORCE] [JUSTID] [LASTID lastid]",
+            arity: -6, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
+            since: "5.0.0",
+            complexity: "O(log N) for each ID",
+            summary: "Takes over pending entries of another consumer.", tips: ["nondeterministic_output"],
+            body: .write(xclaim, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
     /// What the words of XCLAIM say.
     private struct Claim {
         var idleMin: Int64 = 0
@@ -19,7 +39,7 @@ extension StreamCommands {
         var justIDs = false
     }
 
-    static func xclaim(_ execution: Execution) {
+    private static func xclaim(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(StreamValue.self, at: arguments[1])
         guard case .value(let value) = execution.found(found, { _ in noSuchKeyOrGroup(execution) }) else { return }
@@ -124,7 +144,7 @@ extension StreamCommands {
     /// The largest count, as in Redis.
     private static let claimsMax = Int64.max / 16
 
-    static func xautoclaim(_ execution: Execution) {
+    private static func xautoclaim(_ execution: Execution) {
         let arguments = execution.arguments
         guard let claim = automaticClaim(execution) else { return }
         let found = execution.write(StreamValue.self, at: arguments[1])

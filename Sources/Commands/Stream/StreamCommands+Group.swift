@@ -4,7 +4,49 @@ import RESP
 
 // Consumer groups: making, moving and removing them and their consumers.
 extension StreamCommands {
-    static func xgroupCreate(_ execution: Execution) {
+    static let groupDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xgroup", arity: -2, [], group: .stream, since: "5.0.0", complexity: "Depends on the subcommand.",
+            summary: "Commands about consumer groups.",
+            subcommands: [
+                CommandDefinition(
+                    "create", "key:k group (id | $) [MKSTREAM] [ENTRIESREAD entries-read:i]",
+                    arity: -5, [.write, .denyOOM], [.stream], keys: [.key(2, [.readWrite, .insert])], group: .stream,
+                    since: "5.0.0", complexity: "O(log N) for N groups",
+                    summary: "Makes a consumer group.",
+                    body: .write(xgroupCreate, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "createconsumer", "key:k group consumer",
+                    arity: 5, [.write, .denyOOM], [.stream], keys: [.key(2, [.readWrite, .insert])], group: .stream,
+                    since: "6.2.0", complexity: "O(log N) for N consumers",
+                    summary: "Makes a consumer in a group.",
+                    body: .write(xgroupCreateconsumer, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "delconsumer", "key:k group consumer",
+                    arity: 5, [.write], [.stream], keys: [.key(2, [.readWrite, .delete])], group: .stream,
+                    since: "5.0.0", complexity: "O(M log N) for M pending entries of the consumer",
+                    summary: "Removes a consumer and what is pending for it.",
+                    body: .write(xgroupDelconsumer, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "destroy", "key:k group",
+                    arity: 4, [.write], [.stream], keys: [.key(2, [.readWrite, .delete])], group: .stream, since: "5.0.0",
+                    complexity: "O(log N) for N groups: memory is freed in steps afterwards",
+                    summary: "Removes a consumer group.",
+                    body: .write(xgroupDestroy, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], [.stream], group: .stream, since: "5.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(xgroupHelp, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "setid", "key:k group (id | $) [ENTRIESREAD entries-read:i]",
+                    arity: -5, [.write], [.stream], keys: [.key(2, [.readWrite, .update])], group: .stream, since: "5.0.0",
+                    complexity: "O(log N) for N groups",
+                    summary: "Sets the last ID that was delivered to a group.",
+                    body: .write(xgroupSetid, reply: .short, work: .argumentsAndReply)),
+            ])
+    ]
+
+    private static func xgroupCreate(_ execution: Execution) {
         let arguments = execution.arguments
         guard let options = groupOptions(execution, makesStream: true) else { return }
         let key = arguments[2]
@@ -30,7 +72,7 @@ extension StreamCommands {
         execution.reply.ok()
     }
 
-    static func xgroupSetid(_ execution: Execution) {
+    private static func xgroupSetid(_ execution: Execution) {
         let arguments = execution.arguments
         guard let options = groupOptions(execution, makesStream: false), let (value, edit) = editGroup(execution) else { return }
         if arguments.count != 5 && arguments.count != 7 {
@@ -52,7 +94,7 @@ extension StreamCommands {
         execution.reply.ok()
     }
 
-    static func xgroupDestroy(_ execution: Execution) {
+    private static func xgroupDestroy(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(StreamValue.self, at: arguments[2])
         guard case .value(let value) = execution.found(found, { _ in requiresKey(execution) }) else { return }
@@ -64,7 +106,7 @@ extension StreamCommands {
         execution.reply.integer(1)
     }
 
-    static func xgroupCreateconsumer(_ execution: Execution) {
+    private static func xgroupCreateconsumer(_ execution: Execution) {
         let arguments = execution.arguments
         guard let (value, edit) = editGroup(execution) else { return }
         if edit.group.consumer(named: arguments[4]) != nil {
@@ -77,7 +119,7 @@ extension StreamCommands {
         execution.reply.integer(1)
     }
 
-    static func xgroupDelconsumer(_ execution: Execution) {
+    private static func xgroupDelconsumer(_ execution: Execution) {
         let arguments = execution.arguments
         guard let (value, edit) = editGroup(execution) else { return }
         guard let pending = edit.group.removeConsumer(named: arguments[4]) else {
@@ -89,7 +131,7 @@ extension StreamCommands {
         execution.reply.integer(pending)
     }
 
-    static func xgroupHelp(_ execution: Execution) {
+    private static func xgroupHelp(_ execution: Execution) {
         execution.replyHelp(
             "XGROUP",
             [

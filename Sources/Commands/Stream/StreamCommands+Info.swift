@@ -4,7 +4,37 @@ import RESP
 
 // XINFO: what is known of a stream, its groups and their consumers.
 extension StreamCommands {
-    static func xinfoStream(_ execution: Execution) {
+    static let infoDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xinfo", arity: -2, [], group: .stream, since: "5.0.0", complexity: "Depends on the subcommand.",
+            summary: "Commands that tell what is known of a stream.",
+            subcommands: [
+                CommandDefinition(
+                    "consumers", "key:k group",
+                    arity: 4, [.readonly], [.stream], keys: [.key(2, [.readOnly, .access])], group: .stream, since: "5.0.0",
+                    complexity: "O(N log M) for N consumers and M pending entries",
+                    summary: "Lists the consumers of a group.", tips: ["nondeterministic_output"],
+                    body: .read(xinfoConsumers, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "groups", "key:k",
+                    arity: 3, [.readonly], [.stream], keys: [.key(2, [.readOnly, .access])], group: .stream, since: "5.0.0",
+                    complexity: "O(N log N) for N groups",
+                    summary: "Lists the groups of a stream.",
+                    body: .read(xinfoGroups, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "help", arity: 2, [.loading, .stale], [.stream], group: .stream, since: "5.0.0", complexity: "O(1)",
+                    summary: "Lists the subcommands.", kind: .help,
+                    body: .read(xinfoHelp, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "stream", "key:k [FULL [COUNT count:i]]",
+                    arity: -3, [.readonly], [.stream], keys: [.key(2, [.readOnly, .access])], group: .stream, since: "5.0.0",
+                    complexity: "O(1), O(N) for N entries returned with FULL",
+                    summary: "Returns what is known of a stream.",
+                    body: .read(xinfoStream, reply: .replicated, work: .argumentsAndReply)),
+            ])
+    ]
+
+    private static func xinfoStream(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         guard let value = informedStream(execution) else { return }
         let options = arguments.count - 3
@@ -38,7 +68,7 @@ extension StreamCommands {
         value.forEachGroup { replyWhole($0, of: value, limit: limit, reply) }
     }
 
-    static func xinfoGroups(_ execution: Execution) {
+    private static func xinfoGroups(_ execution: Execution) {
         let reply = execution.reply
         guard let value = informedStream(execution) else { return }
         reply.array(value.groups.count)
@@ -54,7 +84,7 @@ extension StreamCommands {
         }
     }
 
-    static func xinfoConsumers(_ execution: Execution) {
+    private static func xinfoConsumers(_ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         guard let value = informedStream(execution) else { return }
         guard let group = value.group(arguments[3]) else {
@@ -75,7 +105,7 @@ extension StreamCommands {
         }
     }
 
-    static func xinfoHelp(_ execution: Execution) {
+    private static func xinfoHelp(_ execution: Execution) {
         execution.replyHelp(
             "XINFO",
             [

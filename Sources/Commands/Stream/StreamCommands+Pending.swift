@@ -4,7 +4,23 @@ import RESP
 
 // What is delivered and not acknowledged: acknowledging it, looking at it.
 extension StreamCommands {
-    static func xack(_ execution: Execution) {
+    static let pendingDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xack", "key:k group id...",
+            arity: -4, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream, since: "5.0.0",
+            complexity: "O(log N) for each ID",
+            summary: "Acknowledges entries that were delivered to a consumer of a group.",
+            body: .write(xack, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xpending", "key:k group [[IDLE min-idle-time:i] start end count:i [consumer]]",
+            arity: -3, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
+            complexity:
+                "O(log N + M) for M pending entries returned or passed over, O(C log N) for the short form with C consumers",
+            summary: "Returns what is delivered and not acknowledged.", tips: ["nondeterministic_output"],
+            body: .read(xpending, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
+    private static func xack(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(StreamValue.self, at: arguments[1])
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
@@ -32,7 +48,7 @@ extension StreamCommands {
         var consumer: Int?
     }
 
-    static func xpending(_ execution: Execution) {
+    private static func xpending(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count != 3 && (arguments.count < 6 || arguments.count > 9) { return execution.syntaxError() }
         var range: PendingRange?

@@ -4,8 +4,23 @@ import RESP
 
 // Reading entries by their IDs.
 extension StreamCommands {
-    static func xrange(_ execution: Execution) { range(execution, isReversed: false) }
-    static func xrevrange(_ execution: Execution) { range(execution, isReversed: true) }
+    static let rangeDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xrange", "key:k start end [COUNT count:i]",
+            arity: -4, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
+            complexity: "O(log N + M) for M entries returned",
+            summary: "Returns the entries in a range of IDs.",
+            body: .read(xrange, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xrevrange", "key:k end start [COUNT count:i]",
+            arity: -4, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
+            complexity: "O(log N + M) for M entries returned",
+            summary: "Returns the entries in a range of IDs, the last one first.",
+            body: .read(xrevrange, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
+    private static func xrange(_ execution: Execution) { range(execution, isReversed: false) }
+    private static func xrevrange(_ execution: Execution) { range(execution, isReversed: true) }
 
     private static func range(_ execution: Execution, isReversed: Bool) {
         let arguments = execution.arguments

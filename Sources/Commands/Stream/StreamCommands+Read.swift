@@ -4,7 +4,33 @@ import RESP
 
 // Reading what is new: alone, or as a consumer of a group.
 extension StreamCommands {
-    static func xread(_ execution: Execution) {
+    static let readDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xread", "[COUNT count:i] [BLOCK milliseconds:i] STREAMS (key:k... id...)",
+            arity: -4, [.readonly, .blocking], [.stream],
+            keys: [
+                KeySpecification(
+                    [.readOnly, .access], begin: .keyword("STREAMS", from: 1), find: .range(last: -1, step: 1, limit: 2))
+            ],
+            group: .stream, since: "5.0.0",
+            complexity: "O(log N + M) for each stream, for M entries returned",
+            summary: "Returns the entries of several streams behind given IDs.", access: .streams, readsWithout: ["block"],
+            body: .write(xread, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xreadgroup",
+            "GROUP (group consumer) [COUNT count:i] [BLOCK milliseconds:i] [NOACK] STREAMS (key:k... id...)",
+            arity: -7, [.write, .blocking], [.stream],
+            keys: [
+                KeySpecification(
+                    [.readOnly, .access], begin: .keyword("STREAMS", from: 4), find: .range(last: -1, step: 1, limit: 2))
+            ],
+            group: .stream, since: "5.0.0",
+            complexity: "O(M log N) for each stream, for M entries returned",
+            summary: "Returns new entries, or those pending, to a consumer of a group.", access: .streams,
+            body: .write(xreadgroup, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
+    private static func xread(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: false) else { return }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
@@ -22,7 +48,7 @@ extension StreamCommands {
         end(execution, request, begun, streams)
     }
 
-    static func xreadgroup(_ execution: Execution) {
+    private static func xreadgroup(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
         // A consumer that waits is noted once.
         if execution.isTriedAgain && !hasNews(execution, request, group: names) { return wait(execution, request) }

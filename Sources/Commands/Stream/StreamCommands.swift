@@ -81,14 +81,55 @@ extension Execution {
     }
 }
 
-extension StreamCommands {
-    static func xlen(_ execution: Execution) {
+enum StreamCommands {
+    static let definitions: [CommandDefinition] = .sorted(
+        basicDefinitions, claimDefinitions, groupDefinitions, infoDefinitions, pendingDefinitions, rangeDefinitions,
+        readDefinitions)
+
+    private static let trimming = "(MAXLEN | MINID) [= | ~] threshold [LIMIT count:i]"
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "xadd", "key:k [NOMKSTREAM] [\(trimming)] (* | id) (field value)...",
+            arity: -5, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
+            since: "5.0.0",
+            complexity: "O(1) to add, O(N) for N entries trimmed",
+            summary: "Appends an entry to a stream, which is made where it is absent.", tips: ["nondeterministic_output"],
+            body: .write(xadd, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xdel", "key:k id...",
+            arity: -3, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .delete])], group: .stream, since: "5.0.0",
+            complexity: "O(log N) for each ID",
+            summary: "Deletes entries of a stream.",
+            body: .write(xdel, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xlen", "key:k",
+            arity: 2, [.readonly, .fast], [.stream], keys: [.key(1, [.readOnly])], group: .stream, since: "5.0.0",
+            complexity: "O(1)",
+            summary: "Counts the entries of a stream.",
+            body: .read(xlen, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xsetid", "key:k last-id [ENTRIESADDED entries-added:i] [MAXDELETEDID max-deleted-id]",
+            arity: -3, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
+            since: "5.0.0",
+            complexity: "O(1)",
+            summary: "Sets the last ID of a stream, for tools that move data.",
+            body: .write(xsetid, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xtrim", "key:k \(trimming)",
+            arity: -4, [.write], [.stream], keys: [.key(1, [.readWrite, .delete])], group: .stream, since: "5.0.0",
+            complexity: "O(N) for N entries removed",
+            summary: "Removes entries from the front of a stream.", tips: ["nondeterministic_output"],
+            body: .write(xtrim, reply: .short, work: .argumentsAndReply)),
+    ]
+
+    private static func xlen(_ execution: Execution) {
         let found = execution.readCount(.stream, at: execution.arguments[1])
         guard case .value(let count) = execution.found(found, { $0.integer(0) }) else { return }
         execution.reply.integer(count)
     }
 
-    static func xadd(_ execution: Execution) {
+    private static func xadd(_ execution: Execution) {
         let arguments = execution.arguments
         guard let options = StreamAddOptions.parse(execution, adds: true) else { return }
         let first = options.end + 1
@@ -152,7 +193,7 @@ extension StreamCommands {
         return bytes > StreamNode.entryBytesMax
     }
 
-    static func xtrim(_ execution: Execution) {
+    private static func xtrim(_ execution: Execution) {
         guard let options = StreamAddOptions.parse(execution, adds: false), let goal = options.goal else { return }
         let key = execution.arguments[1]
         let found = execution.write(StreamValue.self, at: key)
@@ -165,7 +206,7 @@ extension StreamCommands {
         execution.reply.integer(removed)
     }
 
-    static func xdel(_ execution: Execution) {
+    private static func xdel(_ execution: Execution) {
         let arguments = execution.arguments
         let found = execution.write(StreamValue.self, at: arguments[1])
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
@@ -181,7 +222,7 @@ extension StreamCommands {
         execution.reply.integer(removed)
     }
 
-    static func xsetid(_ execution: Execution) {
+    private static func xsetid(_ execution: Execution) {
         let arguments = execution.arguments
         guard let id = execution.streamID(2) else { return }
         var entriesAdded: Int64?

@@ -4,6 +4,60 @@ import RESP
 
 // Changing a part of a string, and counting.
 extension StringCommands {
+    static let changeDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "append", "key:k value",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .insert])], group: .string,
+            since: "2.0.0", complexity: "O(1) amortised: a string grows by a part of its length",
+            summary: "Adds bytes to the end of a string; makes the key when it is absent.",
+            body: .write(append, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "decr", "key:k",
+            arity: 2, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "1.0.0", complexity: "O(1)", summary: "Takes 1 from an integer; an absent key counts as 0.",
+            body: .write(decr, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "decrby", "key:k decrement:i",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "1.0.0", complexity: "O(1)",
+            summary: "Takes a number from an integer; an absent key counts as 0.",
+            body: .write(decrby, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "getrange", "key:k start:i end:i",
+            arity: 4, [.readonly], [.string], keys: [.key(1, [.readOnly, .access])], group: .string, since: "2.4.0",
+            complexity: "O(N) for N bytes returned", summary: "Returns a part of a string, from offset to offset.",
+            body: .read(getrange, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "incr", "key:k",
+            arity: 2, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "1.0.0", complexity: "O(1)", summary: "Adds 1 to an integer; an absent key counts as 0.",
+            body: .write(incr, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "incrby", "key:k increment:i",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "1.0.0", complexity: "O(1)",
+            summary: "Adds a number to an integer; an absent key counts as 0.",
+            body: .write(incrby, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "incrbyfloat", "key:k increment:d",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "2.6.0", complexity: "O(1)",
+            summary: "Adds a number to a floating-point number; an absent key counts as 0.",
+            body: .write(incrbyfloat, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "setrange", "key:k offset:i value",
+            arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.readWrite, .update])], group: .string,
+            since: "2.2.0", complexity: "O(M) for M bytes written, plus the gap",
+            summary: "Overwrites a part of a string from an offset on; a gap is filled with zero bytes.",
+            body: .write(setrange, reply: .short, work: .growth)),
+        CommandDefinition(
+            "substr", "key:k start:i end:i",
+            arity: 4, [.readonly], [.string], keys: [.key(1, [.readOnly, .access])], group: .string, since: "1.0.0",
+            complexity: "O(N) for N bytes returned", summary: "Returns a part of a string; the old name of GETRANGE.",
+            deprecation: CommandDeprecation(since: "2.0.0", replacement: "`GETRANGE`"),
+            body: .read(getrange, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
     /// Longest string in bytes (`proto-max-bulk-len`).
     static let stringBytesMax = 512 << 20
 
@@ -14,7 +68,7 @@ extension StringCommands {
         return false
     }
 
-    static func append(_ execution: Execution) {
+    private static func append(_ execution: Execution) {
         let key = execution.arguments[1]
         let suffix = execution.arguments[2]
         guard let entry = execution.lookupWrite(key) else {
@@ -31,7 +85,7 @@ extension StringCommands {
         execution.reply.integer(before + suffix.count)
     }
 
-    static func setrange(_ execution: Execution) {
+    private static func setrange(_ execution: Execution) {
         let key = execution.arguments[1]
         let value = execution.arguments[3]
         guard let offset = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
@@ -50,7 +104,7 @@ extension StringCommands {
         execution.reply.integer(after)
     }
 
-    static func getrange(_ execution: Execution) {
+    private static func getrange(_ execution: Execution) {
         guard let first = parseInteger(execution.arguments[2]), let last = parseInteger(execution.arguments[3]) else {
             return execution.notInteger()
         }
@@ -67,16 +121,16 @@ extension StringCommands {
 
     // MARK: counting
 
-    static func incr(_ execution: Execution) { add(execution, 1) }
+    private static func incr(_ execution: Execution) { add(execution, 1) }
 
-    static func decr(_ execution: Execution) { add(execution, -1) }
+    private static func decr(_ execution: Execution) { add(execution, -1) }
 
-    static func incrby(_ execution: Execution) {
+    private static func incrby(_ execution: Execution) {
         guard let amount = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
         add(execution, amount)
     }
 
-    static func decrby(_ execution: Execution) {
+    private static func decrby(_ execution: Execution) {
         guard let amount = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
         if amount == Int64.min { return execution.reply.error("ERR decrement would overflow") }
         add(execution, -amount)
@@ -97,7 +151,7 @@ extension StringCommands {
         execution.reply.integer(sum)
     }
 
-    static func incrbyfloat(_ execution: Execution) {
+    private static func incrbyfloat(_ execution: Execution) {
         let key = execution.arguments[1]
         var value = ExtendedFloat.zero
         if let entry = execution.lookupWrite(key) {

@@ -4,6 +4,15 @@ import RESP
 
 // The longest common subsequence. Where several are equally long, the same one as Redis: ties go back along the second string first.
 extension StringCommands {
+    static let lcsDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "lcs", "key1:k key2:k [LEN] [IDX] [MINMATCHLEN min-match-len:i] [WITHMATCHLEN]",
+            arity: -3, [.readonly], [.string], keys: [.keys(from: 1, to: 2, [.readOnly, .access])], group: .string,
+            since: "7.0.0", complexity: "O(N*M) for strings of N and M bytes",
+            summary: "Finds the longest subsequence that two strings share.",
+            body: .read(lcs, reply: .replicated, work: .pairsOfBytes))
+    ]
+
     /// Pairs of prefixes: as many as Redis's table, of 4 bytes for each, has room for within proto-max-bulk-len.
     private static let pairsMax = 1 << 27
 
@@ -14,7 +23,7 @@ extension StringCommands {
         var matchLengthMin: Int64 = 0
     }
 
-    static func lcs(_ execution: Execution) {
+    private static func lcs(_ execution: Execution) {
         let arguments = execution.arguments
         let first = execution.lookupRead(arguments[1])
         let a = first.map { $0.isString ? execution.text(of: $0).array : [] } ?? []

@@ -65,7 +65,37 @@ private struct SetOptions {
 }
 
 extension StringCommands {
-    static func set(_ execution: Execution) {
+    static let setDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "getex", "key:k [\(ArgumentSyntax.lifetime) | PERSIST]",
+            arity: -2, [.write, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])], group: .string,
+            since: "6.2.0", complexity: "O(1)", summary: "Returns the string at a key and sets, changes or drops its deadline.",
+            body: .write(getex, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "psetex", "key:k milliseconds:i value",
+            arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
+            since: "2.6.0", complexity: "O(1)", summary: "Sets a key to a string and its time to live in milliseconds.",
+            body: .write(psetex, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "set", "key:k value [NX | XX] [GET] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
+            arity: -3, [.write, .denyOOM], [.string], keys: [.key(1, [.readWrite, .access, .update, .variableFlags])],
+            variableKeyFlags: setKeyFlags,
+            group: .string, since: "1.0.0", complexity: "O(1)",
+            summary: "Sets a key to a string, whatever type it held; options make it conditional and set a deadline.",
+            body: .write(set, reply: .storedDataWithGet, work: .argumentsAndReply)),
+        CommandDefinition(
+            "setex", "key:k seconds:i value",
+            arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
+            since: "2.0.0", complexity: "O(1)", summary: "Sets a key to a string and its time to live in seconds.",
+            body: .write(setex, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "setnx", "key:k value",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.overwrite, .insert])], group: .string,
+            since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string when it is absent.",
+            body: .write(setnx, reply: .short, work: .argumentsAndReply)),
+    ]
+
+    private static func set(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count == 3 {
             execution.setString(arguments[1], arguments[2])
@@ -102,16 +132,16 @@ extension StringCommands {
         return [.overwrite, .update]
     }
 
-    static func setnx(_ execution: Execution) {
+    private static func setnx(_ execution: Execution) {
         if execution.lookupWrite(execution.arguments[1]) != nil { return execution.reply.integer(0) }
         execution.setString(execution.arguments[1], execution.arguments[2])
         execution.notify(.string, "set", execution.arguments[1])
         execution.reply.integer(1)
     }
 
-    static func setex(_ execution: Execution) { setWithDeadline(execution, .seconds) }
+    private static func setex(_ execution: Execution) { setWithDeadline(execution, .seconds) }
 
-    static func psetex(_ execution: Execution) { setWithDeadline(execution, .milliseconds) }
+    private static func psetex(_ execution: Execution) { setWithDeadline(execution, .milliseconds) }
 
     private static func setWithDeadline(_ execution: Execution, _ unit: SetOptions.Unit) {
         let arguments = execution.arguments
@@ -122,7 +152,7 @@ extension StringCommands {
         execution.reply.ok()
     }
 
-    static func getex(_ execution: Execution) {
+    private static func getex(_ execution: Execution) {
         let arguments = execution.arguments
         let key = arguments[1]
         guard let options = SetOptions(arguments, from: 2, isSet: false) else { return execution.syntaxError() }

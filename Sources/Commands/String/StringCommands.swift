@@ -3,8 +3,53 @@ import Database
 import RESP
 
 // Reading and setting whole strings. SET with its options is in StringCommands+Set.
-extension StringCommands {
-    static func get(_ execution: Execution) { replyValue(execution) }
+enum StringCommands {
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, changeDefinitions, lcsDefinitions, setDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "get", "key:k",
+            arity: 2, [.readonly, .fast], [.string], keys: [.key(1, [.readOnly, .access])], group: .string, since: "1.0.0",
+            complexity: "O(1)", summary: "Returns the string at a key.",
+            body: .read(get, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "getdel", "key:k",
+            arity: 2, [.write, .fast], [.string], keys: [.key(1, [.readWrite, .access, .delete])], group: .string,
+            since: "6.2.0", complexity: "O(1)", summary: "Returns the string at a key and deletes the key.",
+            body: .write(getdel, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "getset", "key:k value",
+            arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .string, since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string and returns the one before.",
+            deprecation: CommandDeprecation(since: "6.2.0", replacement: "`SET` with the `GET` argument"),
+            body: .write(getset, reply: .storedData, work: .argumentsAndReply)),
+        CommandDefinition(
+            "mget", "key:k...",
+            arity: -2, [.readonly, .fast], [.string], keys: [.keys(from: 1, [.readOnly, .access])], group: .string,
+            since: "1.0.0", complexity: "O(N) for N keys", summary: "Returns the strings at several keys at one moment.",
+            tips: ["request_policy:multi_shard"],
+            body: .read(mget, reply: .replicated, work: .argumentsAndReply)),
+        CommandDefinition(
+            "mset", "(key:k value)...",
+            arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .update])],
+            group: .string, since: "1.0.1", complexity: "O(N) for N keys", summary: "Sets several keys to strings at one moment.",
+            tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
+            body: .write(mset, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "msetnx", "(key:k value)...",
+            arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .insert])],
+            group: .string, since: "1.0.1", complexity: "O(N) for N keys",
+            summary: "Sets several keys to strings, but only when none of them is there.",
+            tips: ["request_policy:multi_shard", "response_policy:agg_min"],
+            body: .write(msetnx, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "strlen", "key:k",
+            arity: 2, [.readonly, .fast], [.string], keys: [.key(1, [.readOnly])], group: .string, since: "2.2.0",
+            complexity: "O(1)", summary: "Returns the length of a string in bytes.",
+            body: .read(strlen, reply: .replicated, work: .argumentsAndReply)),
+    ]
+
+    private static func get(_ execution: Execution) { replyValue(execution) }
 
     /// Replies the string at the first argument, null when it is absent; false after an error.
     @inline(__always)
@@ -22,18 +67,18 @@ extension StringCommands {
         return true
     }
 
-    static func getset(_ execution: Execution) {
+    private static func getset(_ execution: Execution) {
         if !replyValue(execution) { return }
         execution.setString(execution.arguments[1], execution.arguments[2])
         execution.notify(.string, "set", execution.arguments[1])
     }
 
-    static func getdel(_ execution: Execution) {
+    private static func getdel(_ execution: Execution) {
         if !replyValue(execution) { return }
         execution.delete(execution.arguments[1])
     }
 
-    static func mget(_ execution: Execution) {
+    private static func mget(_ execution: Execution) {
         let arguments = execution.arguments
         execution.reply.array(arguments.count - 1)
         for index in 1..<arguments.count {
@@ -45,13 +90,13 @@ extension StringCommands {
         }
     }
 
-    static func mset(_ execution: Execution) {
+    private static func mset(_ execution: Execution) {
         if execution.arguments.count % 2 == 0 { return execution.wrongArgumentCount() }
         setPairs(execution)
         execution.reply.ok()
     }
 
-    static func msetnx(_ execution: Execution) {
+    private static func msetnx(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count % 2 == 0 { return execution.wrongArgumentCount() }
         for index in stride(from: 1, to: arguments.count, by: 2) where execution.lookupWrite(arguments[index]) != nil {
@@ -69,7 +114,7 @@ extension StringCommands {
         }
     }
 
-    static func strlen(_ execution: Execution) {
+    private static func strlen(_ execution: Execution) {
         guard let entry = execution.lookupRead(execution.arguments[1]) else { return execution.reply.integer(0) }
         if !entry.isString { return execution.wrongType() }
         execution.reply.integer(entry.stringCount)

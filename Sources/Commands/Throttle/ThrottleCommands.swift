@@ -59,11 +59,20 @@ struct CellRate {
     }
 }
 
-extension ThrottleCommands {
+enum ThrottleCommands {
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "cl.throttle", "key:k max-burst:i count-per-period:i period:i [quantity:i]",
+            arity: -5, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
+            group: .coracle, since: "0.1.0", complexity: "O(1)",
+            summary: "Counts a request against a rate and says whether it is within it, and how long to wait where it is not.",
+            body: .write(throttle, reply: .short, work: .argumentsAndReply))
+    ]
+
     /// The farthest that a rate may reach into the future: about 36 years.
     private static let toleranceMax: Int128 = 1 << 60
 
-    static func throttle(_ execution: Execution) {
+    private static func throttle(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 6 { return execution.wrongArgumentCount() }
         guard let (rate, limit, quantity) = rate(execution) else { return }

@@ -1,16 +1,49 @@
 import Database
 
 // The bodies of the commands about transactions. MULTI, EXEC and DISCARD are the node's.
-extension TransactionCommands {
+enum TransactionCommands {
+    private static let usual: CommandFlags = [.noScript, .loading, .stale, .fast, .allowBusy]
+
+    static let definitions: [CommandDefinition] = [
+        CommandDefinition(
+            "multi", arity: 1, usual, [.transaction], group: .transactions, since: "1.2.0", complexity: "O(1)",
+            summary: "Begins a transaction: the commands that follow wait for EXEC."),
+        CommandDefinition(
+            "exec", arity: 1, [.noScript, .loading, .stale, .skipSlowLog], [.transaction], group: .transactions, since: "1.2.0",
+            complexity: "Depends on the commands of the transaction.",
+            summary: "Carries out the commands since MULTI as one.", kind: .exec),
+        CommandDefinition(
+            "discard", arity: 1, usual, [.transaction], group: .transactions, since: "2.0.0",
+            complexity: "O(N) for N commands since MULTI", summary: "Forgets the commands since MULTI."),
+        CommandDefinition(
+            "watch", "key:k...",
+            arity: -2, usual, [.transaction], keys: [.keys(from: 1, [.readOnly])],
+            group: .transactions, since: "2.2.0", complexity: "O(N) for N keys",
+            summary: "Lets the next EXEC carry out nothing if one of the keys has changed by then.", kind: .watch,
+            body: .write(watch, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "unwatch", arity: 1, usual, [.transaction], group: .transactions, since: "2.2.0",
+            complexity: "O(N) for N watched keys",
+            summary: "Forgets the watched keys.",
+            body: .write(unwatch, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "kv.once", "id command [arg...]",
+            arity: -3, [.write, .noScript, .movableKeys, .blocking], group: .coracle, since: "0.2.0",
+            complexity: "That of the command.",
+            summary: "Carries out a command once and repeats its reply for the same id, also through another node.",
+            kind: .once, access: .once,
+            body: .write(once, reply: .storedData, work: .argumentsAndReply)),
+    ]
+
     /// WATCH key [key …]
-    static func watch(_ execution: Execution) { execution.watchArguments() }
+    private static func watch(_ execution: Execution) { execution.watchArguments() }
 
     /// UNWATCH
-    static func unwatch(_ execution: Execution) {
+    private static func unwatch(_ execution: Execution) {
         execution.stopWatching(execution.item.client)
         execution.reply.ok()
     }
 
     /// KV.ONCE id command [argument …]
-    static func once(_ execution: Execution) { execution.carryOutOnce() }
+    private static func once(_ execution: Execution) { execution.carryOutOnce() }
 }

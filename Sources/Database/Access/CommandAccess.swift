@@ -15,24 +15,6 @@ package enum CommandAccess: UInt8, Sendable {
     case setParameter
     /// ACL SETUSER and ACL DRYRUN.
     case setUser, dryRun
-
-    init(_ fullName: String) {
-        switch fullName {
-        case "publish", "spublish", "kv.subscribe": self = .channel
-        case "subscribe", "ssubscribe": self = .channels
-        case "psubscribe": self = .patterns
-        case "sort": self = .sort
-        case "georadius": self = .radius
-        case "georadiusbymember": self = .radiusByMember
-        case "xread", "xreadgroup": self = .streams
-        case "migrate": self = .migrate
-        case "kv.once": self = .once
-        case "kv.set-parameter": self = .setParameter
-        case "acl|setuser": self = .setUser
-        case "acl|dryrun": self = .dryRun
-        default: self = .plain
-        }
-    }
 }
 
 extension Command {

@@ -2,6 +2,10 @@ import Base
 import RESP
 
 extension Execution {
+    /// The error for a node-specific command (`ReplySource.nodeSpecific`) in a context where all nodes must get the same reply.
+    package static let nodeSpecificError: StaticString =
+        "ERR each node has its own answer to this command, and here all must have the same"
+
     /// Carries out a command within the one at work: a transaction's, or a script's. The outer one has nothing open and nothing in
     /// `scratch`, and goes on with its own arguments and reply; a database that was selected within stays selected.
     ///

@@ -7,15 +7,15 @@ package enum CommandIntrospection {
     package static func reply(
         _ command: Command, _ arguments: Arguments, table: CommandTable, _ reply: ReplyWriter
     ) -> Bool {
-        switch command.fullName {
-        case "command": all(table, reply)
-        case "command|count": reply.integer(table.commands.count)
-        case "command|info": info(arguments, table, reply)
-        case "command|docs": docs(arguments, table, reply)
-        case "command|list": list(arguments, table, reply)
-        case "command|getkeys": keys(arguments, table, reply, withFlags: false)
-        case "command|getkeysandflags": keys(arguments, table, reply, withFlags: true)
-        case "command|help": help(reply)
+        switch command.kind {
+        case .command: all(table, reply)
+        case .commandCount: reply.integer(table.commands.count)
+        case .commandInfo: info(arguments, table, reply)
+        case .commandDocs: docs(arguments, table, reply)
+        case .commandList: list(arguments, table, reply)
+        case .commandGetKeys: keys(arguments, table, reply, withFlags: false)
+        case .commandGetKeysAndFlags: keys(arguments, table, reply, withFlags: true)
+        case .help where command.containerKind == .command: help(reply)
         default: return false
         }
         return true
@@ -153,9 +153,9 @@ package enum CommandIntrospection {
         let subcommands = listed(command)
         reply.bulk(text: command.fullName)
         let arguments = command.syntax
-        let deprecation = CommandDeprecation.of(command.fullName)
+        let deprecation = definition.deprecation
         let flag: StaticString? =
-            deprecation != nil ? "deprecated" : CommandDeprecation.system.contains(command.fullName) ? "syscmd" : nil
+            deprecation != nil ? "deprecated" : definition.traits.contains(.system) ? "syscmd" : nil
         let extra = [flag != nil, deprecation != nil, deprecation != nil, !arguments.isEmpty, !subcommands.isEmpty]
         reply.map(4 + extra.filter { $0 }.count)
         for (name, value) in [

@@ -11,7 +11,7 @@ extension Execution {
     /// Finds the command that a script calls. A script can store an error's text, so it must see the table of its cluster's version,
     /// also for commands that nodes answer by themselves and offer to clients at once. `ReleasedScriptTests` checks every name.
     package func resolveForScript(_ words: Arguments) -> CommandResolution {
-        if clusterVersion < .third, let name = table.find(words[0])?.fullName, name == "cluster" || name == "sentinel" {
+        if clusterVersion < .third, let kind = table.find(words[0])?.kind, kind == .cluster || kind == .sentinel {
             return Execution.beforeThirdVersion.resolve(words)
         }
         return table.resolve(words)

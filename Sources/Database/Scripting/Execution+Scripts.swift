@@ -75,9 +75,9 @@ extension Execution {
 
     /// Whether a command names a script or a function that is not there.
     func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
-        switch command.fullName {
-        case "evalsha", "evalsha_ro": SHA1.hash(digits: words[1]).flatMap(script) == nil
-        case "fcall", "fcall_ro": runnerForWork().flags(ofFunction: words[1]) == nil
+        switch command.kind {
+        case .evalSHA: SHA1.hash(digits: words[1]).flatMap(script) == nil
+        case .functionCall: runnerForWork().flags(ofFunction: words[1]) == nil
         default: false
         }
     }

@@ -7,12 +7,12 @@ extension StateMachine {
     /// writes up need not hold it. One that isn't known here may be a moment later.
     package func changesNoData(_ command: Command, _ arguments: Arguments) -> Bool {
         if !command.categories.contains(.scripting) { return false }
-        return command.fullName == "script|load" || command.runsScript && flags(command, arguments)?.contains(.noWrites) == true
+        return command.kind == .scriptLoad || command.runsScript && flags(command, arguments)?.contains(.noWrites) == true
     }
 
     /// Whether a command about scripts is refused while disks are short of room. What a script does is not known before, unless it says so.
     package func scriptMayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
-        if !command.runsScript { return command.fullName == "script|load" }
+        if !command.runsScript { return command.kind == .scriptLoad }
         return flags(command, arguments)?.isDisjoint(with: [.noWrites, .allowOOM]) ?? true
     }
 
@@ -34,7 +34,7 @@ extension StateMachine {
     /// The route of a command that `runsScript`, by the state as it is.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
-        guard command.fullName == "eval" || command.fullName == "eval_ro", let keys = parseInteger(arguments[2]),
+        guard command.kind == .eval, let keys = parseInteger(arguments[2]),
             (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
         else { return .read }
         return clusterVersion >= .third ? .readWhenKept : .log
@@ -44,12 +44,12 @@ extension StateMachine {
     private func flags(_ command: Command, _ arguments: Arguments) -> ScriptFlags? {
         if command.flags.contains(.readonly) { return .noWrites }
         let word = arguments[1]
-        switch command.fullName {
-        case "evalsha":
+        switch command.kind {
+        case .evalSHA:
             if word.count != SHA1.byteCount * 2 { return nil }
             if let flags = execution.scriptRunner?.flags(ofCalled: word) { return flags }
             return SHA1.hash(digits: word).flatMap { execution.script($0) }.map(flags)
-        case "fcall": return execution.runnerForWork().flags(ofFunction: word)
+        case .functionCall: return execution.runnerForWork().flags(ofFunction: word)
         default: return flags(of: word)
         }
     }

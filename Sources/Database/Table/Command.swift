@@ -1,143 +1,85 @@
 import Base
 import RESP
 
-/// Where a command is carried out.
-package enum CommandScope: UInt8, Sendable {
-    /// In the log: its body runs when its entry is applied, on every node.
-    case write
-    /// On any node, after a read index: its body only reads.
-    case read
-    /// By the node that has the connection; the table has no body for it.
-    case local
-}
-
-/// The function that carries out a command.
-package typealias CommandBody = @Sendable (Execution) -> Void
-
-/// One command as data, written down in `Table/`.
-package struct CommandDefinition: Sendable {
-    package var name: String
-    package var syntax: String
-    package var summary: String
-    package var since: String
-    package var group: CommandGroup
-    package var complexity: String
-    package var arity: Int
-    package var flags: CommandFlags
-    package var categories: CommandCategories
-    package var keys: [KeySpecification]
-    package var variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)?
-    package var tips: [String]
-    package var scope: CommandScope
-    package var body: CommandBody?
-    package var subcommands: [CommandDefinition]
-    package var hidesSubcommands: Bool
-    package var readsWithout: [StaticString]
-    package var version: ClusterVersion
-
-    /// Describes a command.
-    ///
-    /// - Parameters:
-    ///   - name: in lower case; of a subcommand, without its container.
-    ///   - syntax: what stands behind the name, in the notation of `SyntaxParsing`.
-    ///   - arity: number of arguments, the name (and the container's) included; negative: at least so many.
-    ///   - categories: beyond those that follow from the flags (read, write, fast or slow, admin, …).
-    ///   - variableKeyFlags: for keys marked `variableFlags`: what is done to them, by the arguments.
-    ///   - hidesSubcommands: the subcommands are words of one command (DEBUG): COMMAND does not list them, and errors say less.
-    ///   - readsWithout: words that make it a write (SORT's STORE): where none of them stands, it only reads. Empty: the scope does not
-    ///     depend on the arguments.
-    ///   - scope: derived from the flags when there is a body; `.local` without one.
-    ///   - version: the cluster's from which on it is there.
-    @inline(never)
-    package init(
-        _ name: String, _ syntax: String = "", arity: Int, _ flags: CommandFlags, _ categories: CommandCategories = [],
-        keys: [KeySpecification] = [], variableKeyFlags: (@Sendable (Arguments) -> KeyFlags)? = nil, group: CommandGroup,
-        since: String, complexity: String, summary: String,
-        tips: [String] = [], hidesSubcommands: Bool = false, subcommands: [CommandDefinition] = [],
-        readsWithout: [StaticString] = [], scope: CommandScope? = nil, version: ClusterVersion = .first, body: CommandBody? = nil
-    ) {
-        self.name = name
-        self.syntax = syntax
-        self.summary = summary
-        self.since = since
-        self.group = group
-        self.complexity = complexity
-        self.arity = arity
-        self.flags = flags
-        self.categories = categories
-        self.keys = keys
-        self.variableKeyFlags = variableKeyFlags
-        self.tips = tips
-        self.subcommands = subcommands
-        self.hidesSubcommands = hidesSubcommands
-        self.readsWithout = readsWithout
-        self.version = version
-        self.scope = scope ?? (body == nil ? .local : flags.contains(.write) ? .write : .read)
-        self.body = body
-    }
-}
-
 /// One command or subcommand of the table. Immutable, and the same instance for the life of the process.
 package final class Command: Sendable {
-    /// What is written down about it.
+    static let growthFactorMax: Int = 2
+
     package let definition: CommandDefinition
-    /// Its place among all commands and subcommands of the table: 0, 1, 2, … For counters kept by command.
+    /// Its position among all commands and subcommands of the table, from 0. Per-command counters use it.
     package let index: Int
     /// The name as replies and errors show it: "get", "client|id".
     package let fullName: String
-    /// The words of the name: 1, or 2 for a subcommand.
+    /// The number of words in the name: 1, or 2 for a subcommand.
     package let words: Int
     package let arity: Int
     package let flags: CommandFlags
     package let categories: CommandCategories
     package let access: CommandAccess
-    /// Where it is carried out; `scope(of:)` where that depends on its arguments.
+    package let kind: CommandKind
+    /// The kind of a subcommand's container; `.other` for a top-level command.
+    package let containerKind: CommandKind
+    /// Where it is executed. Use `scope(of:)` when the arguments are known.
     package let scope: CommandScope
-    /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
-    package let growthFactor: Int
-    static let growthFactorMax: Int = 2
-    /// Whether it moves an element between lists: Redis flags it `denyoom`, but the data hardly grows.
+    /// `.short` for a command without a body. Use `repliesWithStoredData(_:)` when the arguments are known.
+    package let replySize: ReplySize
+    /// Whether the reply may differ between nodes (`ReplySource.nodeSpecific`).
+    package let isNodeSpecific: Bool
+    package let work: CommandWork
+    /// See `CommandTraits.movesElement`.
     package let movesElement: Bool
     private let isConditional: Bool
-    package let body: CommandBody?
+    /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
+    package let growthFactor: Int
+    package let body: CommandFunction?
     /// The subcommands of a container.
     package let subcommands: [Command]
 
     /// The name without the container's.
     package var name: String { definition.name }
-    /// What stands behind it.
+    /// The arguments after the name.
     package var syntax: [ArgumentSyntax] { ArgumentSyntax.arguments(definition.syntax) }
-    /// Whether the command is only the first word of others.
+    /// Whether the command has subcommands.
     package var isContainer: Bool { !subcommands.isEmpty }
 
-    init(_ definition: CommandDefinition, container: String?, index: inout Int) {
+    init(_ definition: CommandDefinition, container: CommandDefinition?, index: inout Int) {
         self.definition = definition
         self.index = index
         index += 1
-        fullName = container.map { "\($0)|\(definition.name)" } ?? definition.name
+        fullName = container.map { "\($0.name)|\(definition.name)" } ?? definition.name
         words = container == nil ? 1 : 2
         arity = definition.arity
         flags = Command.flags(definition)
         categories = Command.categories(definition)
-        access = CommandAccess(fullName)
-        scope = definition.scope
+        access = definition.access
+        kind = definition.kind
+        containerKind = container?.kind ?? .other
+        scope = definition.body?.scope ?? .local
+        replySize = definition.body?.replySize ?? .short
+        isNodeSpecific = definition.body?.replySource == .nodeSpecific
+        work = definition.body?.work ?? .argumentsAndReply
         // A sorted set keeps each member twice.
         let factor: Int = definition.group == .sortedSet || definition.group == .geo ? Command.growthFactorMax : 1
         growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
-        movesElement = ["lmove", "blmove", "rpoplpush", "brpoplpush"].contains(fullName)
+        movesElement = definition.traits.contains(.movesElement)
         isConditional = !definition.readsWithout.isEmpty
-        body = definition.body
+        body = definition.body?.function
         var made: [Command] = []
-        for subcommand in definition.subcommands {
-            made.append(Command(subcommand, container: definition.name, index: &index))
-        }
+        for subcommand in definition.subcommands { made.append(Command(subcommand, container: definition, index: &index)) }
         subcommands = made
-        check(definition.arity != 0, "a command has at least its name")
-        check((definition.body == nil) == (definition.scope == .local), "what reads or writes data has a body")
-        check(!isConditional || scope == .write, "a word makes a write of what would read without it")
     }
 
-    /// Where the command is carried out with these arguments.
+    /// Whether the reply to these arguments may contain stored values, and so be of any length.
+    @inline(__always)
+    package func repliesWithStoredData(_ arguments: Arguments) -> Bool {
+        replySize == .storedData || replySize == .storedDataWithGet && arguments.count > 3 && Command.hasGetOption(arguments)
+    }
+
+    private static func hasGetOption(_ arguments: Arguments) -> Bool {
+        (3..<arguments.count).contains { arguments[$0].equalsIgnoringCase("get") }
+    }
+
+    /// Where the command is executed with these arguments.
     @inline(__always)
     package func scope(of arguments: Arguments) -> CommandScope { isConditional ? conditionalScope(arguments) : scope }
 

@@ -39,7 +39,7 @@ extension Execution {
             table.replyError(resolution, words, reply)
             return
         }
-        if inner.isNodesOwn { return reply.error(Execution.notTheSame) }
+        if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }
         if inner.body == nil || inner === command || inner.categories.contains(.transaction)
             || inner.flags.contains(.pubsub) && inner.flags.contains(.noScript)
         {

@@ -88,12 +88,12 @@ extension StateMachine {
             return reply
         }
         if execution.checksRights, execution.refuses(command, innerArguments, .multi, reply) { return reply }
-        if execution.isOnceAtWork && command.isNodesOwn {
-            reply.error(Execution.notTheSame)
+        if execution.isOnceAtWork && command.isNodeSpecific {
+            reply.error(Execution.nodeSpecificError)
         } else if command.body != nil {
             execution.call(command, innerArguments.views, reply: reply)
             if execution.isSuspended { return reply }
-        } else if command.fullName == "select" {
+        } else if command.kind == .select {
             selectWithin(reply)
         } else if execution.isOnceAtWork {
             reply.error(text: "ERR a node answers '\(command.fullName)' by itself, which KV.ONCE can't repeat")

@@ -2,11 +2,20 @@ import Base
 import Database
 import RESP
 
-extension ServerCommands {
+extension ClusterCommands {
+    static let parametersDefinitions: [CommandDefinition] = [
+        CommandDefinition(
+            "kv.set-parameter", "(parameter value)...",
+            arity: -3, [.write, .admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
+            summary: "Sets parameters of the whole cluster; CONFIG SET does it where the parameter is one.",
+            access: .setParameter,
+            body: .write(setParameter, reply: .short, work: .argumentsAndReply))
+    ]
+
     /// KV.SET-PARAMETER name value [name value …]: a node turns CONFIG SET of replicated parameters into it, so that every node answers alike.
-    static func setParameter(_ execution: Execution) {
+    private static func setParameter(_ execution: Execution) {
         let arguments = execution.arguments
-        if arguments.count % 2 != 1 { return CommandTable.wrongArgumentCount("kv.set-parameter", execution.reply) }
+        if arguments.count % 2 != 1 { return execution.wrongArgumentCount() }
         var values = execution.parameters
         var volatileChannels: ByteView?
         var sentinelNames: ByteView?

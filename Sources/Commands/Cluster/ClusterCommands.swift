@@ -1,8 +1,10 @@
 import Database
 
-// The data of our own commands about the cluster.
+// Coracle's own cluster administration commands. The node answers those that have no body.
 enum ClusterCommands {
-    static let definitions: [CommandDefinition] = [
+    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, parametersDefinitions)
+
+    private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "kv.member", arity: -2, [], group: .coracle, since: "0.3.0", complexity: "Depends on the subcommand.",
             summary: "Commands about the members of the cluster.",
@@ -13,7 +15,7 @@ enum ClusterCommands {
                     complexity: "O(1)", summary: "Adds a node that is reached at an address by the others; returns its id."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.3.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.3.0",
                     complexity: "O(N) for N members", summary: "Lists the members as the answering node knows them."),
@@ -22,11 +24,6 @@ enum ClusterCommands {
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.3.0",
                     complexity: "O(1)", summary: "Removes a node from the cluster for good."),
             ]),
-        CommandDefinition(
-            "kv.set-parameter", "(parameter value)...",
-            arity: -3, [.write, .admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Sets parameters of the whole cluster; CONFIG SET does it where the parameter is one.",
-            body: ServerCommands.setParameter),
         CommandDefinition(
             "kv.snapshot", arity: -2, [], group: .coracle, since: "0.2.0", complexity: "Depends on the subcommand.",
             summary: "Commands about distributed snapshots.",
@@ -41,7 +38,7 @@ enum ClusterCommands {
                     complexity: "O(N) for N bytes", summary: "Returns bytes of a file that the answering node has of a snapshot."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.2.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(N) for N snapshots", summary: "Lists the snapshots that the answering node knows of."),
@@ -66,4 +63,5 @@ enum ClusterCommands {
             arity: -1, [.admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Hands leadership to another node."),
     ]
+
 }

@@ -1,11 +1,13 @@
+import Base
 import Database
+import RESP
 
-// The data of the connection commands, which the node with the connection answers itself.
+// Connection commands. The node that has the connection answers all of them except CLIENT UNBLOCK.
 enum ConnectionCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "client", arity: -2, [], group: .connection, since: "2.4.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about client connections.",
+            summary: "Commands about client connections.", kind: .client,
             subcommands: [
                 CommandDefinition(
                     "caching", "(YES | NO)",
@@ -19,7 +21,7 @@ enum ConnectionCommands {
                     complexity: "O(1)", summary: "Returns the connection that invalidation messages are redirected to."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], [.connection], group: .connection, since: "5.0.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "id", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "5.0.0",
                     complexity: "O(1)", summary: "Returns the number of the connection."),
@@ -73,8 +75,8 @@ enum ConnectionCommands {
                     "unblock", "client-id:i [TIMEOUT | ERROR]",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection,
                     since: "5.0.0",
-                    complexity: "O(1)", summary: "Ends the wait of a blocked connection of the answering node.", scope: .write,
-                    body: clientUnblock),
+                    complexity: "O(1)", summary: "Ends the wait of a blocked connection of the answering node.",
+                    body: .write(clientUnblock, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "unpause", arity: 2, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "6.2.0",
                     complexity: "O(1)", summary: "Ends CLIENT PAUSE."),
@@ -82,12 +84,11 @@ enum ConnectionCommands {
         CommandDefinition(
             "auth", "[username] password",
             arity: -2, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "1.0.0", complexity: "O(1)", summary: "Logs the connection in as a user; without a name as default."
-        ),
+            since: "1.0.0", complexity: "O(1)", summary: "Logs the connection in as a user; without a name as default."),
         CommandDefinition(
             "echo", "message",
             arity: 2, [.loading, .stale, .fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
-            summary: "Returns its argument."),
+            summary: "Returns its argument.", kind: .echo),
         CommandDefinition(
             "hello", "[protover:i [AUTH (username password)] [SETNAME clientname]]",
             arity: -1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
@@ -96,16 +97,37 @@ enum ConnectionCommands {
         CommandDefinition(
             "ping", "[message]",
             arity: -1, [.fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
-            summary: "Answers PONG, or its argument.", tips: ["request_policy:all_shards", "response_policy:all_succeeded"]),
+            summary: "Answers PONG, or its argument.", tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+            kind: .ping),
         CommandDefinition(
             "quit", arity: -1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "1.0.0", complexity: "O(1)", summary: "Closes the connection after the replies before it."),
+            since: "1.0.0", complexity: "O(1)", summary: "Closes the connection after the replies before it.",
+            deprecation: CommandDeprecation(since: "7.2.0", replacement: "just closing the connection")),
         CommandDefinition(
             "reset", arity: 1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
             since: "6.2.0", complexity: "O(1)", summary: "Takes the connection back to how it began."),
         CommandDefinition(
             "select", "index:i",
             arity: 2, [.loading, .stale, .fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
-            summary: "Chooses the database of the connection."),
+            summary: "Chooses the database of the connection.", kind: .select),
     ]
+
+    /// CLIENT UNBLOCK: ends the wait of a connection of the same node. Carried out in the log, as waiting is.
+    private static func clientUnblock(_ execution: Execution) {
+        let arguments = execution.arguments
+        if arguments.count > 4 { return execution.wrongArgumentCount() }
+        let isError = arguments.count == 4 && arguments[3].equalsIgnoringCase("error")
+        if arguments.count == 4 && !isError && !arguments[3].equalsIgnoringCase("timeout") {
+            return execution.reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+        }
+        guard let number = parseInteger(arguments[2]) else { return execution.notInteger() }
+        var client = execution.item.client
+        client.connection = UInt64(bitPattern: number)
+        guard let waiter = execution.waiters.waiter(of: client) else { return execution.reply.integer(0) }
+        execution.giveUp(waiter) {
+            if isError { $0.error("UNBLOCKED client unblocked via CLIENT UNBLOCK") } else { $0.nullArray() }
+        }
+        execution.observersChanged()
+        execution.reply.integer(1)
+    }
 }

@@ -1,8 +1,8 @@
 import Database
 
-// The data of the server commands. Bodies of those that work on data are in Commands/Server; the node answers the others.
-enum ServerCommands {
-    static let definitions: [CommandDefinition] = [
+// Server commands without a body: the node that has the connection answers them (`LocalCommand` in Node).
+extension ServerCommands {
+    static let localDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "bgrewriteaof", arity: 1, [.admin, .noScript, .noAsyncLoading], group: .server, since: "1.0.0", complexity: "O(1)",
             summary: "Begins a state file of the answering node, which lets the older part of its log go."),
@@ -13,37 +13,40 @@ enum ServerCommands {
         CommandDefinition(
             "command", arity: -1, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
             complexity: "O(N) for N commands", summary: "Returns what is known of all commands.",
-            tips: ["nondeterministic_output_order"],
+            tips: ["nondeterministic_output_order"], kind: .command,
             subcommands: [
                 CommandDefinition(
                     "count", arity: 2, [.loading, .stale], [.connection], group: .server, since: "2.8.13", complexity: "O(1)",
-                    summary: "Returns the number of commands."),
+                    summary: "Returns the number of commands.", kind: .commandCount),
                 CommandDefinition(
                     "docs", "[command-name...]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
-                    complexity: "O(N) for N commands", summary: "Documents commands.", tips: ["nondeterministic_output_order"]),
+                    complexity: "O(N) for N commands", summary: "Documents commands.", tips: ["nondeterministic_output_order"],
+                    kind: .commandDocs),
                 CommandDefinition(
                     "getkeys", "command [arg...]",
                     arity: -4, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
-                    complexity: "O(N) for N arguments", summary: "Finds the keys in the arguments of a command."),
+                    complexity: "O(N) for N arguments", summary: "Finds the keys in the arguments of a command.",
+                    kind: .commandGetKeys),
                 CommandDefinition(
                     "getkeysandflags", "command [arg...]",
                     arity: -4, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
                     complexity: "O(N) for N arguments",
-                    summary: "Finds the keys in the arguments of a command, and what is done to them."),
+                    summary: "Finds the keys in the arguments of a command, and what is done to them.",
+                    kind: .commandGetKeysAndFlags),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], [.connection], group: .server, since: "5.0.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "info", "[command-name...]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
                     complexity: "O(N) for N commands", summary: "Returns what is known of some commands.",
-                    tips: ["nondeterministic_output_order"]),
+                    tips: ["nondeterministic_output_order"], kind: .commandInfo),
                 CommandDefinition(
                     "list", "[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern:p)]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
                     complexity: "O(N) for N commands", summary: "Lists the names of commands.",
-                    tips: ["nondeterministic_output_order"]),
+                    tips: ["nondeterministic_output_order"], kind: .commandList),
             ]),
         CommandDefinition(
             "config", arity: -2, [], group: .server, since: "2.0.0", complexity: "Depends on the subcommand.",
@@ -55,7 +58,7 @@ enum ServerCommands {
                     complexity: "O(N) for N parameters", summary: "Returns parameters whose names match patterns."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "5.0.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "resetstat", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
                     complexity: "O(1)", summary: "Sets counters of INFO back to zero."),
@@ -66,65 +69,12 @@ enum ServerCommands {
                     "set", "(parameter value)...",
                     arity: -4, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
                     complexity: "O(N) for N parameters", summary: "Sets parameters.",
-                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
-            ]),
-        CommandDefinition(
-            "dbsize", arity: 1, [.readonly, .fast], [.keyspace], group: .server, since: "1.0.0",
-            complexity: "O(1), and O(N) for N keys that are due and not yet removed",
-            summary: "Counts the keys of the database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
-            body: dbsize),
-        CommandDefinition(
-            "debug", arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "Depends on the subcommand.", summary: "Commands for tests and diagnosis.", hidesSubcommands: true,
-            subcommands: [
-                CommandDefinition(
-                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.", scope: .read,
-                    body: debugDigest),
-                CommandDefinition(
-                    "digest-value", "[key:k...]",
-                    arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for N keys", summary: "Returns digests of the values of keys.", scope: .read,
-                    body: debugDigestValue),
-                CommandDefinition(
-                    "help", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
-                CommandDefinition(
-                    "object", "key:k",
-                    arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(1)", summary: "Returns how a value is kept.", scope: .read, body: debugObject),
-                CommandDefinition(
-                    "protocol", "type",
-                    arity: 3, [.admin, .loading, .stale], group: .server, since: "3.0.0", complexity: "O(1)",
-                    summary: "Replies with a value of a type, for tests of clients.", scope: .read, body: debugProtocol),
-                CommandDefinition(
-                    "reload", "[option...]",
-                    arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for all data", summary: "Writes the state, reads it back and compares."),
-                CommandDefinition(
-                    "set-active-expire", "value:i",
-                    arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-                    complexity: "O(1)", summary: "Turns the removal of expired keys at the end of log entries off and on.",
-                    scope: .write, body: debugSetActiveExpire),
-                CommandDefinition(
-                    "sleep", "seconds:d",
-                    arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
-                    summary: "Stops the node for some seconds."),
+                    tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .configSet),
             ]),
         CommandDefinition(
             "failover", "[TO (host port:i [FORCE])] [ABORT] [TIMEOUT milliseconds:i]",
             arity: -1, [.admin, .noScript, .loading, .stale], group: .server, since: "6.2.0",
-            complexity: "O(1)", summary: "Refused: KV.TRANSFER-LEADER hands leadership on."),
-        CommandDefinition(
-            "flushall", "[ASYNC | SYNC]",
-            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
-            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of all databases.",
-            tips: ["request_policy:all_shards", "response_policy:all_succeeded"], body: flushall),
-        CommandDefinition(
-            "flushdb", "[ASYNC | SYNC]",
-            arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
-            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of the database.",
-            tips: ["request_policy:all_shards", "response_policy:all_succeeded"], body: flushdb),
+            complexity: "O(1)", summary: "Refused: KV.TRANSFER-LEADER hands leadership on.", kind: .failover),
         CommandDefinition(
             "info", "[section...]",
             arity: -1, [.loading, .stale], [.dangerous], group: .server, since: "1.0.0", complexity: "O(1)",
@@ -149,7 +99,7 @@ enum ServerCommands {
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Lists the subcommands."),
+                    complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "histogram", "[command...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "7.0.0",
@@ -173,43 +123,14 @@ enum ServerCommands {
         CommandDefinition(
             "lolwut", "[VERSION version:i]",
             arity: -1, [.readonly, .fast], group: .server, since: "5.0.0",
-            complexity: "O(1)", summary: "Shows a boat.", scope: .local),
-        CommandDefinition(
-            "memory", arity: -2, [], group: .server, since: "4.0.0",
-            complexity: "Depends on the subcommand.", summary: "Commands about memory.",
-            subcommands: [
-                CommandDefinition(
-                    "doctor", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Explains what is wrong with memory, if anything is.",
-                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
-                CommandDefinition(
-                    "help", arity: 2, [.loading, .stale], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Lists the subcommands."),
-                CommandDefinition(
-                    "malloc-stats", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns what the allocator tells of itself.",
-                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
-                CommandDefinition(
-                    "purge", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(N) for N dropped entries, at most 200,000",
-                    summary: "Frees memory of dropped data at once; without it that is done in steps.",
-                    tips: ["request_policy:all_shards", "response_policy:all_succeeded"]),
-                CommandDefinition(
-                    "stats", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(N) for N connections of the node", summary: "Returns what memory is used for.",
-                    tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
-                CommandDefinition(
-                    "usage", "key:k [SAMPLES count:i]",
-                    arity: -3, [.readonly], keys: [.key(2, [.readOnly])], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns the memory that a key and its value take.", body: memoryUsage),
-            ]),
+            complexity: "O(1)", summary: "Shows a boat."),
         CommandDefinition(
             "module", arity: -2, [], group: .server, since: "4.0.0",
             complexity: "Depends on the subcommand.", summary: "Commands about modules, of which there are none.",
             subcommands: [
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "5.0.0",
-                    complexity: "O(1)", summary: "Lists the subcommands."),
+                    complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript], group: .server, since: "4.0.0",
                     complexity: "O(1)", summary: "Returns the loaded modules: there are none.",
@@ -233,11 +154,11 @@ enum ServerCommands {
         CommandDefinition(
             "psync", "replicationid offset:i",
             arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft."),
+            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol),
         CommandDefinition(
             "replconf", "[argument...]",
             arity: -1, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft."),
+            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol, traits: [.system]),
         CommandDefinition(
             "replicaof", "(host | NO) (port | ONE)",
             arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "5.0.0",
@@ -255,7 +176,8 @@ enum ServerCommands {
         CommandDefinition(
             "slaveof", "(host | NO) (port | ONE)",
             arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft."),
+            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.",
+            deprecation: CommandDeprecation(since: "5.0.0", replacement: "`REPLICAOF`")),
         CommandDefinition(
             "slowlog", arity: -2, [], group: .server, since: "2.2.12",
             complexity: "Depends on the subcommand.", summary: "Commands about slow commands of the answering node.",
@@ -267,7 +189,7 @@ enum ServerCommands {
                     tips: ["request_policy:all_nodes", "nondeterministic_output"]),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "6.2.0",
-                    complexity: "O(1)", summary: "Lists the subcommands."),
+                    complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "len", arity: 2, [.admin, .loading, .stale], group: .server, since: "2.2.12",
                     complexity: "O(1)", summary: "Returns the number of entries of the slow log.",
@@ -278,24 +200,18 @@ enum ServerCommands {
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
             ]),
         CommandDefinition(
-            "swapdb", "index1:i index2:i",
-            arity: 3, [.write, .fast], [.keyspace, .dangerous], group: .server, since: "4.0.0", complexity: "O(1)",
-            summary: "Swaps two databases for all connections.", body: swapdb),
-        CommandDefinition(
             "sync", arity: 1, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft."),
-        CommandDefinition(
-            "time", arity: 1, [.loading, .stale, .fast], group: .server, since: "2.6.0", complexity: "O(1)",
-            summary: "Returns the time in seconds and microseconds.", tips: ["nondeterministic_output"], scope: .read, body: time),
+            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol),
         CommandDefinition(
             "wait", "numreplicas:i timeout:i",
             arity: 3, [], [.connection], group: .generic, since: "3.0.0", complexity: "O(1)",
             summary: "Waits until writes are on other nodes; every acknowledged write is on a majority already.",
-            tips: ["request_policy:all_shards", "response_policy:agg_min"]),
+            tips: ["request_policy:all_shards", "response_policy:agg_min"], kind: .wait, traits: [.noScriptInVersion1]),
         CommandDefinition(
             "waitaof", "numlocal:i numreplicas:i timeout:i",
             arity: 4, [.noScript], [.connection], group: .generic, since: "7.2.0", complexity: "O(1)",
             summary: "Waits until writes are on disks; every acknowledged write is on those of a majority already.",
             tips: ["request_policy:all_shards", "response_policy:agg_min"]),
     ]
+
 }

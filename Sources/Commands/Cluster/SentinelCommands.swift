@@ -1,13 +1,13 @@
 import Database
 
-// The data of Sentinel's commands. To its clients every node is a Sentinel; the answering node tells what it knows.
+// Sentinel's commands. Every node acts as a Sentinel and answers from its own view of the cluster.
 enum SentinelCommands {
     private static let says: CommandFlags = [.admin, .loading, .stale]
 
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "sentinel", arity: -2, [.admin, .loading, .stale], group: .sentinel, since: "2.8.4",
-            complexity: "Depends on the subcommand.", summary: "Commands for clients of Redis Sentinel.",
+            complexity: "Depends on the subcommand.", summary: "Commands for clients of Redis Sentinel.", kind: .sentinel,
             subcommands: [
                 CommandDefinition(
                     "ckquorum", "master-name", arity: 3, says, group: .sentinel, since: "2.8.4", complexity: "O(N) for N nodes",
@@ -17,7 +17,7 @@ enum SentinelCommands {
                     complexity: "O(N) for N nodes", summary: "Returns the address of the node that clients are sent to."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .sentinel, since: "6.2.0", complexity: "O(1)",
-                    summary: "Lists the subcommands."),
+                    summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "master", "master-name", arity: 3, says, group: .sentinel, since: "2.8.4", complexity: "O(N) for N nodes",
                     summary: "Describes the node that clients are sent to."),
@@ -38,4 +38,5 @@ enum SentinelCommands {
                     summary: "The same as `SENTINEL REPLICAS`."),
             ])
     ]
+
 }

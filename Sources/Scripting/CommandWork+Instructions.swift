@@ -1,0 +1,64 @@
+import Base
+import Database
+import RESP
+
+// How many instructions a script is charged for a command, beyond the size of its arguments and reply.
+extension CommandWork {
+    /// The charge that follows from the state before the command.
+    func before(_ command: Command, _ words: Arguments, _ execution: Execution) -> Int {
+        func sources() -> [Int] {
+            (command.keys(in: words) ?? []).filter { $0.flags.contains(.readOnly) }.map { size(words[$0.index], execution) }
+        }
+        switch self {
+        case .argumentsAndReply, .result: return 0
+        case .database: return execution.keyspace.count * 16
+        case .subscriptions: return execution.subscriptions.count * 16
+        case .allKeys: return sources().reduce(0, +)
+        case .smallestKey, .intersectionCount:
+            let sizes: [Int] = sources()
+            return (sizes.min() ?? 0) * sizes.count
+        case .firstKey, .copy, .sort:
+            let sizes: [Int] = sources()
+            return (sizes.first ?? 0) * sizes.count
+        case .scan:
+            let all = command.definition.keys.isEmpty ? execution.keyspace.count * 16 : size(words[1], execution)
+            let place = (1..<words.count - 1).last { words[$0].equalsIgnoringCase("count") }
+            return min(all / 16, max(0, Int(place.flatMap { parseInteger(words[$0 + 1]) } ?? 10))) * 16
+        case .pairsOfBytes: return min(size(words[1], execution) + 1, 1 << 24) * min(size(words[2], execution) + 1, 1 << 24) * 16
+        // PFSELFTEST has no key.
+        case .registers: return words.count == 1 ? 10_000_000 : (words.count - 1) * 4_000
+        case .growth: return -size(words[1], execution)
+        }
+    }
+
+    /// The additional charge that follows from the state after the command.
+    func after(_ words: Arguments, _ execution: Execution) -> Int {
+        self == .growth || self == .result ? size(words[1], execution) : 0
+    }
+
+    /// Replaces `before` when the arguments and the reply show that the command stopped early; otherwise nil.
+    func endedEarly(_ words: Arguments, reply: ByteView) -> Int? {
+        guard self == .copy || self == .intersectionCount || self == .sort else { return nil }
+        let answer = reply[0] == UInt8(ascii: ":") ? parseInteger(reply.slice(1, reply.count - 3)).map { Int($0) } : nil
+        func option(_ name: StaticString) -> ByteView? {
+            (1..<words.count - 1).last { words[$0].equalsIgnoringCase(name) }.map { words[$0 + 1] }
+        }
+        switch self {
+        case .copy: return answer == 0 ? 0 : nil
+        case .intersectionCount:
+            guard let answer, answer > 0, option("limit").flatMap({ parseInteger($0) }) == Int64(answer) else { return nil }
+            return answer * words.count * 16
+        case .sort:
+            guard let pattern = option("by"), pattern.firstIndex(of: UInt8(ascii: "*")) == nil, option("limit") != nil else {
+                return nil
+            }
+            return (answer ?? 0) * 16
+        default: return nil
+        }
+    }
+
+    private func size(_ key: ByteView, _ execution: Execution) -> Int {
+        guard let entry = execution.keyspace.find(key) else { return 0 }
+        return entry.isString ? entry.stringCount / 32 : entry.elementCount * 16
+    }
+}
