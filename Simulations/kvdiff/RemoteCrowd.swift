@@ -129,7 +129,7 @@ func compareCrowds(_ request: Request) -> Int32 {
         tell(
             "\(request.sequences) sequences: \(failures) differ; \(run.compared) commands compared, \(run.waited) waited, \(run.served) times "
                 + "another client got something\n")
-        return (failures == 0) == !request.seeksBug ? 0 : 1
+        return (failures == 0) == !request.isPlanted ? 0 : 1
     } catch {
         complain("kvdiff: \(error.text)\n\(servers.lastWords)")
         return 69

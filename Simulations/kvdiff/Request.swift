@@ -33,14 +33,9 @@ struct Request: Sendable {
     var peer: Address?
     /// Whether replies are altered.
     var isPlanted = false
-    /// A bug to plant in collections, by name.
-    var fault: String?
     var isJSON = false
     /// Whether several connections send commands.
     var isCrowd = false
-
-    /// Whether something is to be found.
-    var seeksBug: Bool { isPlanted || fault != nil }
 
     /// The command line that runs one sequence again.
     func again(_ number: Int) -> String {
@@ -50,7 +45,6 @@ struct Request: Sendable {
         if options.includesFieldDeadlines { text += " --field-deadlines" }
         if isCrowd { text += " --crowd" }
         if isPlanted { text += " --plant" }
-        if let fault { text += " --fault \(fault)" }
         return text
     }
 }

@@ -13,7 +13,7 @@ struct Summary {
     init(_ request: Request, _ outcome: Workers.Outcome, seconds: Double) {
         var forms = FormCounts(without: UnreachableForms.of(request.options))
         for form in StoredForm.allCases { forms.add(form, outcome.figures["form \(form)"] ?? 0) }
-        let isJudged = request.mode == .direct && request.options.family == nil && !request.seeksBug
+        let isJudged = request.mode == .direct && request.options.family == nil && !request.isPlanted
         hasMetAllForms = !isJudged || outcome.sequences < Summary.longRun || forms.missing.isEmpty
         text =
             request.isJSON

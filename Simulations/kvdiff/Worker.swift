@@ -60,8 +60,7 @@ struct Worker {
         self.request = request
         self.assignment = assignment
         if assignment.nodes.isEmpty {
-            let fault = StructureFaults.all.first { $0.name == request.fault }?.fault
-            coracle = DirectSubject(faults: fault ?? [], clock: { wallTime() })
+            coracle = DirectSubject(clock: { wallTime() })
         } else {
             coracle = try RemoteSubject(assignment.nodes, isPeer: false)
         }

@@ -74,7 +74,7 @@ func compare(_ request: Request) -> Int32 {
         complain("kvdiff: a form of values was never met: the generators lack what makes it\n")
         return 1
     }
-    return outcome.failures.isEmpty == !request.seeksBug ? 0 : 1
+    return outcome.failures.isEmpty == !request.isPlanted ? 0 : 1
 }
 
 /// Runs some of the sequences with servers of their own; returns why it can't go on.
@@ -129,13 +129,6 @@ func main() -> Int32 {
     let fieldDeadlines = Flag(
         "field-deadlines", help: "Draw HEXPIRE and its like, too: the peer must be Redis 7.4 or newer.")
     let plant = Flag("plant", help: "Alter some replies. The exit code is then 0 if that is found, and 1 if not.")
-    let faults = StructureFaults.all.map(\.name)
-    let fault = Option<String>(
-        "fault",
-        help: "Plant a bug in collections (direct mode): \(faults.joined(separator: ", ")). The exit code is as with --plant."
-    ) {
-        faults.contains($0) ? nil : "one of " + faults.joined(separator: ", ")
-    }
     let crowd = Flag(
         "crowd",
         help:
@@ -147,7 +140,7 @@ func main() -> Int32 {
         "kvdiff", abstract: "Runs generated commands against Coracle and a real Redis and compares every reply.",
         discussion: "Exit codes: 0 no difference, 1 some, 64 wrong usage, 69 a server can't be started or is gone.",
         version: Version.line(program: "kvdiff"),
-        declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldDeadlines, plant, fault, crowd, json, pages],
+        declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldDeadlines, plant, crowd, json, pages],
         action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -172,7 +165,6 @@ func main() -> Int32 {
         request.peer = values[ifGiven: peer].flatMap { Address($0) }
         request.options.includesFieldDeadlines = values[fieldDeadlines]
         request.isPlanted = values[plant]
-        request.fault = values[ifGiven: fault]
         request.isJSON = values[json]
         request.isCrowd = values[crowd]
         if request.isCrowd { return compareCrowds(request) }

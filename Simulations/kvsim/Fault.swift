@@ -3,22 +3,23 @@ import Base
 import PlantedFaults
 import Simulator
 
-/// A bug to plant: behind a switch that every build has, or in the code of a build for it.
+/// A bug to plant: a fault that one particular checker must find, or a mutant that any checker may find.
 enum Fault: ArgumentValue {
     case switched(PlantedFault)
-    case code(CodeBug)
+    case code(Mutant)
 
-    static let expectation = "the name of a planted bug"
+    static let expectation = "the name of a planted bug (mutants need the build of 'Tests/simulation/catalogue --build')"
 
-    /// The catalogue of this build: the bugs in the code, or where it has none those behind switches.
+    /// The catalogue of this build: its mutants or, if it has none, the faults that need none.
     static var all: [Fault] {
-        CodeFault.areBuiltIn ? CodeBug.all.map { .code($0) } : PlantedFault.allCases.map { .switched($0) }
+        if !Mutant.catalogue.isEmpty { return Mutant.catalogue.map { .code($0) } }
+        return PlantedFault.allCases.filter(\.mutants.isEmpty).map { .switched($0) }
     }
 
     init?(argument: String) {
         if let fault = PlantedFault(rawValue: argument) {
             self = .switched(fault)
-        } else if let fault = CodeBug.all.first(where: { $0.name.description == argument }) {
+        } else if let fault = Mutant.catalogue.first(where: { $0.name == argument }) {
             self = .code(fault)
         } else {
             return nil
@@ -28,12 +29,12 @@ enum Fault: ArgumentValue {
     var name: String {
         switch self {
         case .switched(let fault): fault.rawValue
-        case .code(let fault): fault.name.description
+        case .code(let fault): fault.name
         }
     }
 
     /// What it would do to a user.
-    var effect: String { if case .code(let bug) = self { bug.effect.description } else { "" } }
+    var effect: String { if case .code(let bug) = self { bug.effect } else { "" } }
 
     var argumentText: String { name }
 
@@ -45,10 +46,14 @@ enum Fault: ArgumentValue {
         return switched.breaks.contains(kind)
     }
 
-    /// Lets it act in this process. False where this build lacks it.
+    /// Activates the mutants that it needs in this process. Returns false if this build lacks them.
     func plant() -> Bool {
-        guard case .code(let fault) = self else { return true }
-        CodeFault.plant(fault.name)
-        return CodeFault.areBuiltIn
+        let mutants: [String] = switched?.mutants ?? [name]
+        #if Mutants
+            MutantSwitch.activate(mutants)
+            return true
+        #else
+            return mutants.isEmpty
+        #endif
     }
 }

@@ -118,11 +118,11 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
     // So many seeds meet every form and situation many times, where nothing keeps them from it.
     let isLong = outcome.seeds >= 1000 && request.shape.isEmpty
-    if CodeFault.areBuiltIn && request.count > 1 { complain("kvsim: \(outcome.situations.summary(explains: isLong))\n") }
+    if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.situations.summary(explains: isLong))\n") }
     if outcome.failures.isEmpty {
         complain("kvsim: \(outcome.runs), all good\n")
         if !isLong { return 0 }
-        if outcome.forms.missing.isEmpty && (!CodeFault.areBuiltIn || outcome.situations.missing.isEmpty) { return 0 }
+        if outcome.forms.missing.isEmpty && (!Simulation.countsCoverage || outcome.situations.missing.isEmpty) { return 0 }
         complain("kvsim: something was never met: the generators lack what leads there\n")
         return 1
     }
@@ -182,9 +182,7 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
             return try work(request, stride)
         }
         if request.fault?.plant() == false {
-            return fail(
-                "this build has no bugs in its code; 'swift build -c release --traits Simulation' makes one that has",
-                usageExitCode)
+            return fail("this build has no mutants; 'Tests/simulation/catalogue --build' makes one that has", usageExitCode)
         }
         if trace || shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
             return fail("--trace, --shrink and --history are for one seed", usageExitCode)

@@ -22,7 +22,6 @@ extension Configuration {
         for (node, address) in zip(members, self.addresses) where !address.isEmpty { addresses[node] = address }
         switch change {
         case .add(let address):
-            if isPlanted("reuseMemberID") { newest = members[members.count - 1] }
             newest = NodeID(newest.rawValue + 1)
             learners.append(newest)
             addresses[newest] = address

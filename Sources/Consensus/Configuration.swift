@@ -64,7 +64,7 @@ package struct Configuration: Equatable, Sendable {
     private static func isMajority(of set: [NodeID], _ holds: (NodeID) -> Bool) -> Bool {
         var count = 0
         for node in set where holds(node) { count += 1 }
-        return count > set.count / 2 || isPlanted("halfIsMajority") && count * 2 == set.count
+        return count > set.count / 2
     }
 
     /// Counts instead of sorting: sets are tiny and this allocates nothing.

@@ -90,7 +90,6 @@ package struct Progress: Sendable {
         answer = old.answer
         isReturning = old.isReturning
         isLeaving = old.isLeaving
-        if isPlanted("keepMatchIndex") { matchIndex = min(old.matchIndex, nextIndex.previous) }
         inFlight = old.inFlight
         inFlight.removeAll(keepingCapacity: true)
         lastHeard = now
@@ -148,8 +147,7 @@ package struct Progress: Sendable {
 
     /// Can be expected to answer the next append as fast as ever.
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
-        isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax
-            && (now < lateAt || isPlanted("slowVoterStaysNeeded"))
+        isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax && now < lateAt
     }
 
     private static let lateMin = Nanoseconds.milliseconds(4)

@@ -7,13 +7,11 @@ extension Raft {
         let last = LogIndex(append.previousIndex.rawValue + UInt64(append.entries.count))
         check(append.entries.last.map { $0.index == last } ?? true, "an append's entries follow its previous index")
         // What is committed here matches every leader's log (leader completeness), the part in the base included.
-        if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm,
-            append.previousIndex > log.lastIndex || !isPlanted("skipPreviousTerm")
-        {
+        if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm {
             if append.previousIndex <= log.lastIndex { meets("appendRefusedForTerm") }
             let limit = min(log.lastIndex, LogIndex(max(append.previousIndex.rawValue, 1) - 1))
             let hint = log.lastIndex(notAfter: limit, termAtMost: append.previousTerm)
-            if hint < commitIndex, options.faults.isEmpty {
+            if hint < commitIndex {
                 pending.contradiction = commitIndex
                 return
             }
@@ -21,11 +19,11 @@ extension Raft {
             return
         }
         guard take(append.entries) else { return }
-        hold(
+        checkSafety(
             last <= commitIndex || log.term(at: last) == append.entries.last?.term ?? append.previousTerm,
             "the log is the leader's as far as it is acknowledged")
-        commit(through: min(append.commitIndex, isPlanted("commitUnmatched") ? log.lastIndex : last))
-        acknowledge(through: isPlanted("acknowledgeWholeLog") ? log.lastIndex : last, round: append.readRound, to: leader)
+        commit(through: min(append.commitIndex, last))
+        acknowledge(through: last, round: append.readRound, to: leader)
     }
 
     /// Adds what the log does not have, cutting it back where it differs (steps 3 and 4).
@@ -40,21 +38,16 @@ extension Raft {
             if entry.index > log.lastIndex { break }
             if entry.index > commitIndex, log.term(at: entry.index) != entry.term {
                 cutLog(from: entry.index)
-                if !isPlanted("keepCutConfiguration") { isGroupChanged = configurations.cut(from: entry.index) }
+                isGroupChanged = configurations.cut(from: entry.index)
                 break
             }
-            if entry.index > log.baseIndex, log.term(at: entry.index) != entry.term, options.faults.isEmpty {
+            if entry.index > log.baseIndex, log.term(at: entry.index) != entry.term {
                 pending.contradiction = entry.index
                 return false
             }
             position += 1
         }
         if let last = entries.last, position == entries.count, last.index < log.lastIndex { meets("appendWithinLog") }
-        if isPlanted("cutBehindAppend"), let last = entries.last, position == entries.count,
-            max(last.index, commitIndex) < log.lastIndex
-        {
-            cutLog(from: max(last.index, commitIndex).next)
-        }
         while position < entries.count {
             check(entries[position].term <= term, "an entry is not newer than its leader")
             log.append(entries[position])

@@ -93,7 +93,6 @@ extension Raft {
     /// Asks whether it would be elected, without disturbing anybody by a new term.
     private mutating func becomePreCandidate() {
         if role == .candidate, selfAnswer { votesSoFar = [options.id] + progress.filter { $0.answer == true }.map(\.peer) }
-        if isPlanted("preVoteClearsVote"), role == .follower { vote = nil }
         become(.preCandidate, leader: nil)
         isTransferCampaign = false
         beginCampaign()
@@ -123,9 +122,7 @@ extension Raft {
     }
 
     private mutating func beginCampaign() {
-        for position in progress.indices where role != .candidate || !isPlanted("keepPreVotes") {
-            progress[position].answer = nil
-        }
+        for position in progress.indices { progress[position].answer = nil }
         if urgency > 0 { urgency -= 1 }
         electionDeadline = clock + electionDelay()
     }
@@ -155,7 +152,7 @@ extension Raft {
         return configuration.isQuorum { node in
             if node == id { return own }
             guard let position = peers.position(of: node) else { return false }
-            return peers[position].answer == true || isPlanted("countRefusal") && peers[position].answer != nil
+            return peers[position].answer == true
         }
     }
 
@@ -170,7 +167,6 @@ extension Raft {
             Message(
                 from: options.id, to: peer, term: isGranted ? campaignTerm : term,
                 body: .preVoteResponse(granted: isGranted)))
-        if isPlanted("refusalPutsOffCampaign"), !isGranted, role != .leader { electionDeadline = clock + electionDelay() }
         if isGranted, role == .follower {
             // Two members that lost the same leader should not meet: let this one have its try first.
             electionDeadline = max(electionDeadline, clock + options.lostLeaderDelayMax)
@@ -178,9 +174,6 @@ extension Raft {
     }
 
     mutating func receiveVoteRequest(_ request: Message.VoteRequest, from peer: NodeID) {
-        if isPlanted("learnerRefusesVote"), !configuration.isVoter(options.id) {
-            return send(.voteResponse(granted: false), to: peer)
-        }
         let isFree = vote == peer || (vote == nil && leader == nil)
         guard isFree, mayVote, log.isUpToDate(index: request.lastIndex, term: request.lastTerm) else {
             if isFree && mayVote {
@@ -197,11 +190,7 @@ extension Raft {
         vote = peer
         urgency = 0
         electionDeadline = clock + electionDelay()
-        if options.faults.contains(.skipVotePersistence) {
-            send(.voteResponse(granted: true), to: peer)
-        } else {
-            promise(.voteResponse(granted: true), to: peer, through: .zero)
-        }
+        promise(.voteResponse(granted: true), to: peer, through: .zero)
     }
 
     // MARK: Answers
@@ -252,7 +241,7 @@ extension Raft {
         become(.leader, leader: options.id)
         urgency = 0
         termStart = log.lastIndex.next
-        canServe = isPlanted("serveTooSoon")
+        canServe = false
         for position in progress.indices { progress[position].reset(nextIndex: termStart, now: clock) }
         rankVoters()
         uncommittedBytes = 0
@@ -289,13 +278,8 @@ extension Raft {
             guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
             return now - max(peers[position].lastHeard, peers[position].lastBusy) < limit
         }
-        if isPlanted("learnersKeepLeader") {
-            let heard = peers.filter { !$0.isReturning && now - $0.lastHeard < limit }
-            if heard.count + 1 >= configuration.majority { return }
-        }
         if !active {
             meets("leaderWithoutQuorum")
-            if isPlanted("forgetVoteAtStepDown") { vote = nil }
             becomeFollower(term: term, leader: nil)
         }
     }
@@ -304,7 +288,7 @@ extension Raft {
 
     /// The channel to the leader was lost, or replaced. Requests on it will not be answered.
     mutating func followerLostChannel(isConnected: Bool) {
-        if !isPlanted("keepReadsOfLostLink") { failForwardedReads() }
+        failForwardedReads()
         leaderChannelLost = !isConnected
         if isConnected {
             urgency = 0

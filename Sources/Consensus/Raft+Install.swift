@@ -38,7 +38,7 @@ extension Raft {
             return .notNeeded
         }
         if !writes.isEmpty { meets("installUnderWrites") }
-        let isKept = log.term(at: index) == entryTerm || isPlanted("installKeepsOtherLog") && index <= log.lastIndex
+        let isKept = log.term(at: index) == entryTerm
         if isKept {
             log.compact(through: index)
             for position in writes.indices { writes[position].lastIndex = max(writes[position].lastIndex, index) }
@@ -61,8 +61,7 @@ extension Raft {
             configurations = ConfigurationHistory(
                 .init(
                     index: index,
-                    configuration: isPlanted("installKeepsOpenChange") && configurations.items.count > 1
-                        ? self.configuration : configuration ?? self.configuration))
+                    configuration: configuration ?? self.configuration))
             followConfigurations()
         }
         check(durableIndex <= writtenIndex && writtenIndex <= log.lastIndex, "what is durable is in the log")
@@ -82,7 +81,7 @@ extension Raft {
     mutating func receiveInstall(_ index: LogIndex, _ entryTerm: Term, from leader: NodeID) {
         check(role == .follower && self.leader == leader, "state files come from the leader that is followed")
         // An entry that agrees with the leader's agrees in all before it, and these are committed: nothing has to be sent.
-        if log.term(at: index) == entryTerm || isPlanted("installByIndex") && index <= log.lastIndex { commit(through: index) }
+        if log.term(at: index) == entryTerm { commit(through: index) }
         if index <= commitIndex {
             acknowledgeInstall(through: index)
         } else {

@@ -67,9 +67,7 @@ extension Raft {
 
     /// Whether nothing that came before can still turn out otherwise.
     private var mayChangeMembers: Bool {
-        if options.faults.contains(.changeAtOnce) { return transfer == nil }
-        if isPlanted("changeBeforeOwnCommit") { return !isChanging && transfer == nil }
-        return canServe && configurations.newest.index <= commitIndex && transfer == nil && !configuration.isJoint
+        canServe && configurations.newest.index <= commitIndex && transfer == nil && !configuration.isJoint
     }
 
     /// Whether a commit can count on a member now.
@@ -91,7 +89,7 @@ extension Raft {
         var near: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
             if let round = progress[position].learningRound, clock - round.began <= options.electionTimeoutMax {
-                if progress[position].matchIndex < round.goal, !isPlanted("promoteUnready") { continue }
+                if progress[position].matchIndex < round.goal { continue }
                 near = near ?? progress[position].peer
             }
             progress[position].learningRound = (log.lastIndex, clock)
@@ -113,13 +111,7 @@ extension Raft {
 
     /// Goes by the newest configuration of the log from now on. Who is in no configuration any more is forgotten.
     mutating func followConfigurations() {
-        let newest = configurations.newest.configuration
-        if options.faults.contains(.countWithOldQuorum) {
-            configuration = configurations.configuration(at: appliedIndex)
-        } else if !options.faults.contains(.stayAfterRemoval) || newest.isVoter(options.id) || !configuration.isVoter(options.id)
-        {
-            configuration = newest
-        }
+        configuration = configurations.newest.configuration
         let ranked = preference.map { progress[$0].peer }
         let known = progress
         progress = configurations.peers(of: options.id).map { peer in
@@ -135,7 +127,6 @@ extension Raft {
 
     /// Notes whose removal is in the log, and not applied yet.
     mutating func markLeaving() {
-        if options.faults.contains(.stayAfterRemoval) { return }
         for position in progress.indices {
             progress[position].isLeaving = !configuration.members.contains(progress[position].peer)
         }

@@ -33,10 +33,8 @@ extension Raft {
         completeWrites(through: sequence)
     }
 
-    /// What would be written for `term` and `vote`.
-    private var hardStateToSave: HardState {
-        HardState(term: term, vote: options.faults.contains(.skipVotePersistence) ? nil : vote)
-    }
+    /// The hard state that the next write would store.
+    private var hardStateToSave: HardState { HardState(term: term, vote: vote) }
 
     /// The write that must be durable before this member may speak of its term and vote, and of its log up to
     /// `index`; 0 when nothing is missing.
@@ -75,10 +73,11 @@ extension Raft {
         switch message.body {
         case .appendResponse(let response):
             guard case .accepted(let index) = response.outcome else { break }
-            hold(index <= durableIndex, "what is acknowledged is durable")
-        case .installStateFileResponse(let index, _): hold(index <= durableIndex, "what is acknowledged is durable")
+            checkSafety(index <= durableIndex, "what is acknowledged is durable")
+        case .installStateFileResponse(let index, _): checkSafety(index <= durableIndex, "what is acknowledged is durable")
         case .voteResponse:
-            hold(savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a vote that is given is durable")
+            checkSafety(
+                savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a vote that is given is durable")
         default: break
         }
         if message.to == options.id {
@@ -101,9 +100,9 @@ extension Raft {
         lastSequence += 1
         pending.persist = RaftEffects.Persist(
             sequence: lastSequence,
-            hardState: isHardStateNew && !(isPlanted("writeTermOnly") && term == savedHardState.term) ? hardState : nil,
+            hardState: isHardStateNew ? hardState : nil,
             entries: entries,
-            commitHint: isPlanted("hintWholeLog") ? log.lastIndex : commitIndex)
+            commitHint: commitIndex)
         writes.append(Write(sequence: lastSequence, lastIndex: log.lastIndex))
         if isHardStateNew {
             savedHardState = hardState
@@ -111,7 +110,6 @@ extension Raft {
             hardStateWrittenAt = clock
         }
         writtenIndex = log.lastIndex
-        if options.faults.contains(.acknowledgeBeforeSync) { completeWrites(through: lastSequence) }
     }
 
     /// Takes writes as durable and gives the promises that waited for them. Those of an older term are dropped: whoever
@@ -124,7 +122,7 @@ extension Raft {
         while completed < writes.count, writes[completed].sequence <= sequence { completed += 1 }
         check(completed > 0, "a write that completes was on its way")
         let before = durableIndex
-        durableIndex = max(durableIndex, writes[(isPlanted("completeAllWrites") ? writes.count : completed) - 1].lastIndex)
+        durableIndex = max(durableIndex, writes[completed - 1].lastIndex)
         check(durableIndex <= writtenIndex, "what is durable was written")
         writes.removeFirst(completed)
 
@@ -141,17 +139,15 @@ extension Raft {
 
     /// Cuts the log back, and with it what the writes on their way count for (the story above).
     mutating func cutLog(from index: LogIndex) {
-        hold(index > commitIndex, "a committed entry is never removed")
+        checkSafety(index > commitIndex, "a committed entry is never removed")
         check(role == .follower, "only a follower's log is cut")
         if durableIndex < writtenIndex, index <= writtenIndex { meets("logCutUnderWrites") }
         log.truncate(from: index)
         let last = log.lastIndex
         writtenIndex = min(writtenIndex, last)
-        if !isPlanted("durableAfterCut") { durableIndex = min(durableIndex, last) }
-        for position in writes.indices where !isPlanted("writesOutliveCut") {
+        durableIndex = min(durableIndex, last)
+        for position in writes.indices {
             writes[position].lastIndex = min(writes[position].lastIndex, last)
         }
-        // Changes nothing but where a bug is planted.
-        commitIndex = min(commitIndex, last)
     }
 }

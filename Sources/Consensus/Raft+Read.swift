@@ -28,7 +28,6 @@ extension Raft {
 
     mutating func receiveReadIndexRequest(_ id: UInt64, from peer: NodeID) {
         guard role == .leader, position(of: peer) != nil else { return }
-        if isPlanted("dropLearnerReads"), !configuration.isVoter(peer) { return }
         reads.gathering.append(.init(id: id, origin: peer))
     }
 
@@ -36,7 +35,7 @@ extension Raft {
         for place in reads.forwarded.indices where reads.forwarded[place] == id {
             reads.forwarded.remove(at: place)
             pending.readable.append(
-                .init(id: id, index: isPlanted("readAtOwnCommit") ? min(index, commitIndex) : index, wall: wall))
+                .init(id: id, index: index, wall: wall))
             return
         }
     }
@@ -49,10 +48,6 @@ extension Raft {
         check(role == .leader, "only a leader confirms reads")
         if reads.isFlying {
             if !reads.gathering.isEmpty { meets("readBehindRound") }
-            if isPlanted("joinFlyingRound") {
-                reads.flying += reads.gathering
-                reads.gathering.removeAll()
-            }
             if !reads.askedAll, clock >= reads.askAllAt { reads.askedAll = true }
             return
         }
@@ -62,7 +57,7 @@ extension Raft {
         swap(&reads.flying, &reads.gathering)
         reads.round += 1
         reads.isFlying = true
-        reads.index = isPlanted("readAtApplied") ? appliedIndex : commitIndex
+        reads.index = commitIndex
         reads.askedAll = !options.thrifty
         reads.askAllAt = clock + options.readPatience
         endRoundIfConfirmed()
@@ -81,7 +76,7 @@ extension Raft {
     }
 
     mutating func confirmRound(_ round: UInt64, by position: Int) {
-        hold(round <= reads.round, "a round is confirmed after it began")
+        checkSafety(round <= reads.round, "a round is confirmed after it began")
         guard round > progress[position].roundConfirmed else { return }
         progress[position].roundConfirmed = round
         endRoundIfConfirmed()
@@ -91,9 +86,9 @@ extension Raft {
         guard reads.isFlying else { return }
         let (id, round, peers) = (options.id, reads.round, progress)
         let confirmed = configuration.isQuorum { node in
-            if node == id || isPlanted("readWithoutRound") { return true }
+            if node == id { return true }
             guard let position = peers.position(of: node), !peers[position].isReturning else { return false }
-            return peers[position].roundConfirmed + (isPlanted("previousRoundCounts") ? 1 : 0) >= round
+            return peers[position].roundConfirmed >= round
         }
         guard confirmed else { return }
         check(reads.index <= commitIndex, "a read index is committed")
@@ -125,7 +120,6 @@ extension Raft {
     mutating func failOwnReads() {
         if reads.isFlying { meets("readsOfDeposedLeader") }
         for request in reads.flying where request.origin == options.id { pending.failedReads.append(request.id) }
-        if isPlanted("stepDownDropsGathered") { reads.gathering.removeAll() }
         for request in reads.gathering where request.origin == options.id { pending.failedReads.append(request.id) }
         reads.flying.removeAll(keepingCapacity: true)
         reads.gathering.removeAll(keepingCapacity: true)

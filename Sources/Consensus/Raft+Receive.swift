@@ -15,11 +15,10 @@ extension Raft {
         if message.term > term {
             // Whoever is in the group says so too; a member that was removed must not end a leadership.
             if message.body.isAnswer, position(of: message.from) == nil { return }
-            if isPlanted("ignorePreVoteTerm"), case .preVoteResponse(granted: false) = message.body { return }
             guard enter(message) else { return }
-        } else if message.term < term, !(isPlanted("takeStaleAnswers") && message.body.isAnswer) {
+        } else if message.term < term {
             if message.body.isAnswer { meets("answerOfOlderTerm") }
-            if !isPlanted("silentToOlderTerm") { answerStale(message) }
+            answerStale(message)
             return
         }
         if role == .leader, message.term == term, let position = position(of: message.from) {
@@ -152,8 +151,8 @@ extension Raft {
 
     /// The leader of this term speaks: follow it. False when that can't be.
     private mutating func follow(_ peer: NodeID) -> Bool {
-        hold(role != .leader, "a term has one leader")
-        hold(leader == nil || leader == peer, "the leader of a term does not change")
+        checkSafety(role != .leader, "a term has one leader")
+        checkSafety(leader == nil || leader == peer, "the leader of a term does not change")
         if role == .leader { return false }
         become(.follower, leader: peer)
         leaderHeard = clock

@@ -21,14 +21,14 @@ extension Raft {
     mutating func advanceCommit() {
         check(role == .leader, "only a leader counts copies")
         // The closure holds on to single values: with `self` in it, the whole member would be copied for each entry.
-        let (id, durable, peers) = (options.id, isPlanted("countUnwritten") ? log.lastIndex : durableIndex, progress)
+        let (id, durable, peers) = (options.id, durableIndex, progress)
         let index = configuration.quorumIndex { node in
             if node == id { return durable }
             guard let position = peers.position(of: node) else { return .zero }
             return peers[position].isReturning ? .zero : peers[position].matchIndex
         }
         guard index > commitIndex else { return }
-        if log.term(at: index) == term || options.faults.contains(.commitOlderTermByCounting) || isPlanted("countOlderTerm") {
+        if log.term(at: index) == term {
             if index > durableIndex { meets("committedBeforeOwnDisk") }
             commit(through: index)
         } else {
@@ -50,8 +50,8 @@ extension Raft {
     /// Who has no vote does not campaign, and yet refuses its vote to a candidate that counts on it and has an older log. So it gets no entry that
     /// could make its log newer than those of a majority: not its own removal, and nothing of a leader that has not committed yet.
     func getsNoEntries(_ position: Int) -> Bool {
-        if progress[position].isLeaving { return !isPlanted("sendToLeaving") }
-        return !canServe && !configuration.isVoter(progress[position].peer) && !isPlanted("sendToLearnerAtOnce")
+        if progress[position].isLeaving { return true }
+        return !canServe && !configuration.isVoter(progress[position].peer)
     }
 
     private mutating func sendAppends(to position: Int) {
@@ -62,8 +62,7 @@ extension Raft {
                 sendProbe(to: position, bytesMax: options.probeBytesMax)
             }
         case .replicate:
-            while progress[position].inFlight.count
-                < (isPlanted("halfWindow") ? (options.inFlightMax + 1) / 2 : options.inFlightMax),
+            while progress[position].inFlight.count < options.inFlightMax,
                 progress[position].nextIndex <= log.lastIndex, mustSendNow(position)
             {
                 let next = progress[position].nextIndex
@@ -100,8 +99,7 @@ extension Raft {
     /// Asks where the logs meet, with the entries that would come next as far as they are small and at hand.
     mutating func sendProbe(to position: Int, bytesMax: Int) {
         let next = progress[position].nextIndex
-        guard next > log.baseIndex, !(isPlanted("installAtBaseAgain") && log.baseIndex > .zero && next == log.baseIndex.next)
-        else {
+        guard next > log.baseIndex else {
             sendInstall(to: position)
             return
         }
@@ -140,8 +138,7 @@ extension Raft {
 
     mutating func sendHeartbeat(to position: Int) {
         // A peer that comes back with an older copy may have other entries there; it says so with its first answer, which may still be on its way.
-        let isKnown = progress[position].isProven && !isPlanted("commitUnproven")
-        let known = isKnown ? min(commitIndex, progress[position].matchIndex) : isPlanted("commitUnproven") ? commitIndex : .zero
+        let known = progress[position].isProven ? min(commitIndex, progress[position].matchIndex) : .zero
         send(.heartbeat(.init(commitIndex: known, readRound: roundFor(position))), to: progress[position].peer)
         progress[position].lastSent = clock
         noteCommitSent(known, to: position)
@@ -174,7 +171,7 @@ extension Raft {
     mutating func receiveAppendResponse(_ outcome: Message.AppendResponse.Outcome, from position: Int) {
         switch outcome {
         case .accepted(let matchIndex):
-            hold(matchIndex <= log.lastIndex, "a follower acknowledges what its leader has")
+            checkSafety(matchIndex <= log.lastIndex, "a follower acknowledges what its leader has")
             guard matchIndex <= log.lastIndex else { return }
             progress[position].acknowledge(through: matchIndex, now: clock)
             advanceCommit()
@@ -203,7 +200,7 @@ extension Raft {
         case .replicate: break
         }
         let limit = min(hintIndex, previousIndex.previous)
-        let meeting = isPlanted("stepBackByOne") ? previousIndex.previous : log.lastIndex(notAfter: limit, termAtMost: hintTerm)
+        let meeting = log.lastIndex(notAfter: limit, termAtMost: hintTerm)
         progress[position].becomeProbe()
         progress[position].nextIndex = max(peer.matchIndex, meeting).next
         check(progress[position].nextIndex <= previousIndex, "a rejection moves the next index back")
@@ -211,8 +208,8 @@ extension Raft {
 
     mutating func receiveInstallResponse(index: LogIndex, succeeded: Bool, from position: Int) {
         guard progress[position].state == .stateFile, index >= progress[position].stateFileIndex else { return }
-        hold(!succeeded || index <= log.lastIndex, "a follower acknowledges what its leader has")
-        if succeeded || isPlanted("countFailedInstall") {
+        checkSafety(!succeeded || index <= log.lastIndex, "a follower acknowledges what its leader has")
+        if succeeded {
             progress[position].matchIndex = max(progress[position].matchIndex, index)
         }
         progress[position].becomeProbe()
@@ -248,7 +245,7 @@ extension Raft {
     package mutating func loadFailed(for peer: NodeID) {
         meets("loadFailed")
         guard let position = position(of: peer) else { return }
-        if !isPlanted("loadForEver") { progress[position].isLoading = false }
+        progress[position].isLoading = false
         guard role == .leader, progress[position].state == .replicate else { return }
         progress[position].becomeProbe()
         progress[position].probeSentAt = clock
@@ -272,7 +269,7 @@ extension Raft {
         let peer = progress[position]
         switch peer.state {
         case .probe:
-            if peer.probeSentAt.map({ clock - $0 >= options.resendAfter && !isPlanted("probeOnlyOnce") }) ?? true {
+            if peer.probeSentAt.map({ clock - $0 >= options.resendAfter }) ?? true {
                 sendProbe(to: position, bytesMax: 0)
                 return
             }

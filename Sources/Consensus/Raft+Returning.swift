@@ -93,7 +93,7 @@ extension Raft {
         progress[position].readmissionIndex = nil
         guard role == .leader else { return }
         if isReturning {
-            if !isPlanted("keepMatchOfReturning") { progress[position].forget(lastIndex: log.lastIndex) }
+            progress[position].forget(lastIndex: log.lastIndex)
             progress[position].readmissionIndex = appendOwn(.empty, [])
         } else {
             advanceCommit()

@@ -36,14 +36,14 @@ extension Raft {
     mutating func advanceTransfer() {
         guard let transfer, !transfer.isTold, let position = position(of: transfer.target) else { return }
         check(role == .leader, "only a leader hands leadership on")
-        guard progress[position].matchIndex == log.lastIndex || isPlanted("handOverTooSoon") else { return }
+        guard progress[position].matchIndex == log.lastIndex else { return }
         self.transfer?.isTold = true
         send(.timeoutNow, to: transfer.target)
     }
 
     /// Gives up after an election timeout: the target may be dead.
     mutating func expireTransfer() {
-        guard let transfer, clock >= transfer.deadline, !isPlanted("transferForEver") else { return }
+        guard let transfer, clock >= transfer.deadline else { return }
         meets("transferGivenUp")
         self.transfer = nil
     }

@@ -214,7 +214,6 @@ package struct Raft: Sendable {
     // MARK: Parts
 
     private mutating func evictEntries() {
-        if isPlanted("followerKeepsCache"), role != .leader { return }
         var done = min(appliedIndex, durableIndex)
         log.evict(through: done, bytesMax: options.cacheBytesMax)
         if role == .leader { for position in progress.indices { done = min(done, progress[position].matchIndex) } }
@@ -232,9 +231,9 @@ package struct Raft: Sendable {
         self.random = random
     }
 
-    /// A protocol invariant. Where a bug is planted the process goes on, so that the checkers outside can find it.
-    func hold(_ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String) {
-        if options.faults.isEmpty { check(condition(), message()) }
+    /// Checks a safety property of the protocol, as opposed to the consistency of this node's own data structures.
+    func checkSafety(_ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String) {
+        check(condition(), message())
     }
 
     /// Where `peer` is in `progress`.
@@ -250,12 +249,11 @@ package struct Raft: Sendable {
         guard index > commitIndex else { return }
         check(index <= log.lastIndex, "what is committed is in the log")
         if role == .leader {
-            hold(index >= termStart, "a leader commits by an entry of its own term")
+            checkSafety(index >= termStart, "a leader commits by an entry of its own term")
             if index >= termStart { canServe = true }
             var next = commitIndex
             while next < index {
                 next = next.next
-                if isPlanted("leakUncommittedBytes"), next < index { continue }
                 uncommittedBytes -= log.payloadBytes(at: next)
             }
             check(uncommittedBytes >= 0, "uncommitted bytes are counted right")

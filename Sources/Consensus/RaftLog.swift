@@ -74,8 +74,7 @@ package struct RaftLog: Sendable {
 
     /// Whether a log that ends with `index` and `term` is at least as up to date as this one (paper, section 5.4.1).
     package func isUpToDate(index: LogIndex, term: Term) -> Bool {
-        if isPlanted("longerLogWins") && index > lastIndex { return true }
-        return term > lastTerm || (term == lastTerm && (index >= lastIndex || isPlanted("shorterLogWins")))
+        term > lastTerm || (term == lastTerm && index >= lastIndex)
     }
 
     /// The entries `first ... last`, nil when they are not all in memory.
@@ -189,7 +188,7 @@ package struct RaftLog: Sendable {
             if bytes > bytesMax { break }
             end += 1
         }
-        if let sharedFirst = shared.first, sharedFirst.index == first, shared.count == end - begin || isPlanted("staleSlice") {
+        if let sharedFirst = shared.first, sharedFirst.index == first, shared.count == end - begin {
             return shared
         }
         shared = Array(storage[begin..<end])

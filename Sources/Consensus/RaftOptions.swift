@@ -38,8 +38,6 @@ package struct RaftOptions: Sendable {
     package var spareCacheBytesMax = 2 << 20
     /// Payload bytes appended and not yet committed above which `propose` answers `.overloaded`.
     package var uncommittedBytesMax = 64 << 20
-    /// Bugs planted on purpose, to prove that the checkers see them. Empty in production.
-    package var faults: RaftFaults = []
 
     package init(id: NodeID) { self.id = id }
 
@@ -59,25 +57,4 @@ package struct RaftOptions: Sendable {
         check(inFlightMax > 0 && appendBytesMax > 0 && thriftyGather > 0, "windows and frames hold something")
         check(cacheBytesMax >= 0 && uncommittedBytesMax >= 0 && readsMax > 0, "limits are not negative")
     }
-}
-
-/// Bugs that can be planted in a `Raft`, so that each checker can prove it is not blind. While any is planted, the
-/// checks that would stop the process for its consequences are off: the checkers outside have to find it.
-package struct RaftFaults: OptionSet, Sendable {
-    package let rawValue: UInt8
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// A leader commits entries of older terms by counting replicas (paper, Figure 8).
-    package static let commitOlderTermByCounting = RaftFaults(rawValue: 1)
-    /// Votes and acknowledgements leave, and own entries count, before they are durable.
-    package static let acknowledgeBeforeSync = RaftFaults(rawValue: 2)
-    /// The vote is not written to disk and votes don't wait: after a crash a member may vote twice in a term.
-    package static let skipVotePersistence = RaftFaults(rawValue: 4)
-    /// A member that came back with less than it had votes and counts as if nothing had been.
-    package static let trustForgetful = RaftFaults(rawValue: 8)
-    /// A change of the group counts only once it is applied: it is committed by the quorum of before.
-    package static let countWithOldQuorum = RaftFaults(rawValue: 16)
-    /// A change does not wait for the one before it, nor for an entry of the leader's term.
-    package static let changeAtOnce = RaftFaults(rawValue: 32)
-    /// A member that learns of its removal goes on as if it still had a vote.
-    package static let stayAfterRemoval = RaftFaults(rawValue: 64)
 }

@@ -21,8 +21,6 @@ package struct SnapshotOptions: Sendable {
     package var timeLimitMax = Nanoseconds.milliseconds(3_600_000)
     /// Replies to clients are never held longer than this at a stretch, however many snapshots overlap.
     package var holdMax = Nanoseconds.milliseconds(200)
-    /// Bugs planted on purpose, to prove that the oracle sees them. Empty in production.
-    package var faults: SnapshotFaults = []
 
     package init(node: NodeID, incarnation: Incarnation) {
         self.node = node
@@ -38,22 +36,6 @@ package struct SnapshotOptions: Sendable {
         check(timeLimitMax.rawValue > 0 && timeLimitMax <= .milliseconds(86_400_000), "a snapshot takes a day at most")
         check(holdMax.rawValue > 0, "replies may be held for a while")
     }
-}
-
-/// Bugs that can be planted in a `SnapshotParticipant`.
-package struct SnapshotFaults: OptionSet, Sendable {
-    package let rawValue: UInt8
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// Colours are not looked at.
-    package static let ignoreColours = SnapshotFaults(rawValue: 1)
-    /// A new channel does not begin with the markers of open snapshots.
-    package static let noMarkersAtOpening = SnapshotFaults(rawValue: 2)
-    /// A channel's recording stops after its first frame.
-    package static let stopRecordingEarly = SnapshotFaults(rawValue: 4)
-    /// A run that never heard of the snapshot takes part although the initiator named an earlier run of the node.
-    package static let anyRunTakesPart = SnapshotFaults(rawValue: 8)
-    /// Some markers of other nodes' snapshots are not passed on to some nodes.
-    package static let loseMarkers = SnapshotFaults(rawValue: 16)
 }
 
 /// What an operator asks for.

@@ -15,7 +15,7 @@ extension SnapshotParticipant {
         peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened)
         let opening = SnapshotOpening(
             channel: peers[index].channelsOpened, colour: colour, floor: floor,
-            open: options.faults.contains(.noMarkersAtOpening) ? [] : open.map(\.marker), ended: ended, runs: runs)
+            open: open.map(\.marker), ended: ended, runs: runs)
         send(.opening(opening), to: peer)
         for snapshot in open {
             guard snapshot.marker.initiator == peer, let report = snapshot.report else { continue }
@@ -50,7 +50,7 @@ extension SnapshotParticipant {
             damage(index, "a frame came before the channel's opening")
             return .refuse
         }
-        if colour != incoming.colour && !options.faults.contains(.ignoreColours) {
+        if colour != incoming.colour {
             // The frame was sent after a record whose marker this node did not get here: to deliver it could put its receipt into a
             // cut that its sending is not in. The next channel begins with all the markers.
             damage(index, "a frame has colour \(colour), the last marker was of \(incoming.colour): a marker was lost")
@@ -96,15 +96,12 @@ extension SnapshotParticipant {
     private mutating func keep(_ bytes: ByteView, from peerIndex: Int) {
         let peer = peers[peerIndex].node
         guard let incoming = peers[peerIndex].incoming else { return }
-        for index in open.indices where index == 0 || !isPlanted("recordOneSnapshot") {
+        for index in open.indices {
             guard let part = open[index].part,
-                let source = part.sources.firstIndex(where: {
-                    $0.run.node == peer && ($0.end == nil || isPlanted("recordBehindMarker"))
-                }),
+                let source = part.sources.firstIndex(where: { $0.run.node == peer && $0.end == nil }),
                 let channel = part.sources[source].channels.last, channel.number == incoming.number,
                 channel.from.incarnation == incoming.incarnation
             else { continue }
-            if options.faults.contains(.stopRecordingEarly) && channel.inFlight > 0 { continue }
             let limit = min(options.channelBytesMax, open[index].marker.channelBytesMax)
             let dropped = open[index].part?.sources[source].append(
                 bytes, limit: limit, total: &recordedBytes, totalLimit: options.recordedBytesMax)

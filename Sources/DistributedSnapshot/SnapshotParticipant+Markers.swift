@@ -26,7 +26,7 @@ extension SnapshotParticipant {
             } else if part.sources[source].channels.last.map({ $0.from != channel.from || $0.number != channel.number }) ?? true {
                 // Else it was begun with the record, which this opening caused.
                 meets("channelOpenedUnderRecord")
-                if !isPlanted("skipNewChannel") { open[position].part?.sources[source].begin(channel) }
+                open[position].part?.sources[source].begin(channel)
             }
         }
     }
@@ -35,7 +35,7 @@ extension SnapshotParticipant {
     mutating func take(_ marker: SnapshotMarker, previous: SnapshotID, from index: Int) {
         guard let incoming = peers[index].incoming else { return }
         if marker.id == incoming.colour { return }  // A marker that came twice.
-        if previous != incoming.colour && !options.faults.contains(.ignoreColours) {
+        if previous != incoming.colour {
             return damage(
                 index, "the marker of \(marker.id) follows \(previous), the last one was of \(incoming.colour): one was lost")
         }
@@ -108,24 +108,16 @@ extension SnapshotParticipant {
             snapshot.collection = .init(allowsPartial: allowsPartial, answers: awaited)
         }
         open.append(snapshot)
-        sendMarkers(.marker(marker, previous: previous), marker.id)
+        broadcast(.marker(marker, previous: previous))
         if takesPart && marker.isStrict { startHolding(open.count - 1) }
         if let objection { answer(open.count - 1, .missing(objection)) }
-    }
-
-    private mutating func sendMarkers(_ message: SnapshotMessage, _ id: SnapshotID) {
-        guard options.faults.contains(.loseMarkers) else { return broadcast(message) }
-        for peer in peers where (id.rawValue >> 22 + UInt64(peer.node.rawValue + node.rawValue)) % 3 != 0 {
-            send(message, to: peer.node)
-        }
     }
 
     /// Why this node has no part in a snapshot that asks for one.
     private func objection(to marker: SnapshotMarker) -> MissingReason? {
         guard let member = marker.member(node), member.isParticipant else { return nil }
-        if options.faults.contains(.anyRunTakesPart) { return nil }
         // An earlier run may have recorded and sent frames that others took in outside the cut.
-        if member.run.incarnation != options.incarnation, !isPlanted("restartedTakesPart") {
+        if member.run.incarnation != options.incarnation {
             meets("markerAfterRestart")
             return .restarted
         }
@@ -175,7 +167,7 @@ extension SnapshotParticipant {
             }
             news.append(run)
         }
-        if news.isEmpty || isPlanted("runsNotPassedOn") { return }
+        if news.isEmpty { return }
         let payload = SnapshotMessage.runs(news).encoded()
         for peer in peers where peer.outgoing != nil && peer.node != source {
             effects.append(.send(to: peer.node, payload: payload))

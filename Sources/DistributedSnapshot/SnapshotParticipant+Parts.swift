@@ -16,7 +16,7 @@ extension SnapshotParticipant {
     /// Gives up this node's part.
     mutating func dropPart(_ index: Int) {
         guard let part = open[index].part else { return }
-        if !isPlanted("droppedPartKeepsBytes") { recordedBytes -= part.recordedBytes }
+        recordedBytes -= part.recordedBytes
         if !part.hasAllChannels { recordings -= 1 }
         open[index].part = nil
         updateHold()
@@ -85,7 +85,7 @@ extension SnapshotParticipant {
         guard let since = holdingSince, since + options.holdMax <= clock else { return }
         for index in open.indices where open[index].part?.isHolding == true {
             open[index].part?.isHolding = false
-            if !isPlanted("brokenHoldStaysStrict") { open[index].part?.keptHold = false }
+            open[index].part?.keptHold = false
             effects.append(.log("snapshot \(open[index].id) is not strict: replies were held as long as they may be"))
         }
         updateHold()

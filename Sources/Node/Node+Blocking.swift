@@ -62,7 +62,7 @@ extension Node {
     /// Gives a client the reply of a command that had waited.
     func answerWaiting(_ number: UInt64, _ reply: ByteView, handover: UInt64) {
         guard let connection = clients[number], !connection.isClosing else { return }
-        if group.machine.execution.faults.contains(.serveTwice) && !connection.isBlocked { return }
+        if isPlanted("serveTwice") && !connection.isBlocked { return }
         check(connection.proposalsInFlight > 0, "a command is answered once")
         if handover != 0 && shutdown?.hasEndedRun == true { return closeUnanswered(connection) }
         if handover != 0 && !group.isSure { return claim(handover, connection, reply) }

@@ -10,7 +10,7 @@ extension Node {
         let present = group.raft.peerIDs
         // A node that learns follows a leader that its log does not know yet (thesis, section 4.1).
         for peer in peers where !present.contains(peer.id) && !(group.raft.leader == peer.id && isNewer(peer.id)) {
-            if !options.raft.faults.contains(.stayAfterRemoval) { dismiss(peer) }
+            if !isPlanted("stayAfterRemoval") { dismiss(peer) }
         }
         for peer in present where peerPosition(peer) == nil {
             let place = insert(peer)
@@ -102,7 +102,7 @@ extension Node {
     /// Whether the cluster has removed this node for good: a member that is only known elsewhere yet is not meant.
     func wasRemoved(_ node: NodeID) -> Bool {
         let certain = group.raft.configuration(at: group.raft.commitIndex)
-        if options.raft.faults.contains(.stayAfterRemoval) { return false }
+        if isPlanted("stayAfterRemoval") { return false }
         return node <= certain.newestID && !certain.members.contains(node) && peerPosition(node) == nil
     }
 

@@ -93,7 +93,7 @@ extension Node {
     /// Compares what the other side of a new link remembers with what this node knows of itself. False when the link is closed, because the
     /// node has to write down first that it lacks something.
     func remembersAll(_ hello: PeerHello) -> Bool {
-        if options.raft.faults.contains(.trustForgetful) { return true }
+        if isPlanted("trustForgetful") { return true }
         let memory = hello.memory
         var loss = loss(by: hello)
         let isVoteLost =
@@ -129,7 +129,7 @@ extension Node {
     /// After a start the others are heard first: they may remember what this node forgot, and it must not have voted by then. A node with an
     /// empty directory can't tell a new cluster from one that has lost other directories, too: it waits until all members have met.
     func reserveVote() {
-        if options.raft.faults.contains(.trustForgetful) { return }
+        if isPlanted("trustForgetful") { return }
         // A new cluster does it, too: then the log of a node that began by itself is never taken for that of a cluster that it is added to.
         group.raft.termsPassedOver = random.next() & 0xFFFF
         if peers.isEmpty { return }

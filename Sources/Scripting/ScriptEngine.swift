@@ -200,7 +200,6 @@ final class ScriptEngine {
         host.begin(isReadOnly: isReadOnly || execution.isRead)
         if !execution.isRead { execution.scriptOrders.scriptBegins(execution.clusterVersion) }
         execution.clock.scriptBegins()
-        if let clock = execution.plantedClock { execution.observedTime = clock }
     }
 
     /// The keys and the other arguments of the command; nil after the error was replied.

@@ -185,7 +185,6 @@ struct LogRecovery {
             }
         }
         log.position = reader.offset
-        if isPlanted("overwriteLastFrame"), let lastWrite, lastWrite.offset > 0 { log.position = lastWrite.offset }
         if isLast { try acceptEnd(torn, of: file, reader: reader) }
         report.bytes += reader.bytesRead
         visitor.progress(bytesDone: report.bytes, bytesTotal: bytesTotal)
@@ -195,7 +194,7 @@ struct LogRecovery {
     private mutating func acceptEnd(_ torn: RecoveryReport.TornTail?, of file: File, reader: SegmentReader) throws(StorageError) {
         let end = reader.offset
         // The header of the torn frame itself is no later frame.
-        if torn != nil, !isPlanted("tornIsDamage") { reader.skip(min(LogFormat.blockBytes, file.size - end)) }
+        if torn != nil { reader.skip(min(LogFormat.blockBytes, file.size - end)) }
         if let later = try reader.findFrame(segment: file.number, secret: log.secret) {
             throw .damaged(
                 file: file.name.text, offset: end,
@@ -261,7 +260,7 @@ struct LogRecovery {
         case .hardState:
             guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote names no node") }
             let state = HardState(
-                term: term, vote: header.index == 0 || isPlanted("recoverWithoutVote") ? nil : NodeID(UInt32(header.index)))
+                term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
             log.groups[log.slot(of: header.group)].hardState = state
             visitor.hardState(group: header.group, state)
         case .commitHint:
@@ -288,7 +287,7 @@ struct LogRecovery {
             }
             log.remember(memory)
         case .standing:
-            log.isReturning = header.index & LogFormat.returningFlag != 0 && !isPlanted("recoverAsWhole")
+            log.isReturning = header.index & LogFormat.returningFlag != 0
             log.isDiverged = header.index & LogFormat.divergedFlag != 0
         case .trimmed:
             trimmedBefore = max(trimmedBefore, header.index)
@@ -340,7 +339,7 @@ struct LogRecovery {
     /// disk: its writer was ended before the sync was over, or the sync failed, after which the kernel takes the pages for clean. (What was
     /// written before it was durable before it began.) Blocks that get the bytes that they have survive a torn write.
     private func writeLastAgain() throws(StorageError) {
-        guard let last = lastWrite, !isPlanted("trustLastWrite") else { return }
+        guard let last = lastWrite else { return }
         let block = DiskBlock(capacity: last.byteCount)
         try source.read(last.file, offset: last.offset, count: last.byteCount, into: block.buffer)
         guard block.buffer.count == last.byteCount else {

@@ -111,7 +111,7 @@ extension WriteAheadLog {
 
     /// States again what must outlive the segments that go.
     func restateMemories() {
-        for memory in memories where !isPlanted("forgetMemories") { append(record: memory) }
+        for memory in memories { append(record: memory) }
         if isReturning || isDiverged { appendStanding() }
     }
 }

@@ -29,9 +29,7 @@ extension WriteAheadLog {
         groups[slot].restart(behind: index, term: term)
         forgetPending(slot: slot) { _ in true }
         for read in reads.indices where reads[read].group == group { reads[read].cut(from: 0) }
-        if !isPlanted("forgetRestart") {
-            appendRecord(RecordHeader(type: .restart, group: group, index: index.rawValue, term: term.rawValue))
-        }
+        appendRecord(RecordHeader(type: .restart, group: group, index: index.rawValue, term: term.rawValue))
         trim()
         groups[slot].checkInvariants()
     }
@@ -48,28 +46,24 @@ extension WriteAheadLog {
             if let segment = log.locations.firstSegment { firstNeeded = min(firstNeeded, segment) }
         }
         let free = segments.prefix {
-            $0.number < firstNeeded || isPlanted("trimOneMore") && $0.number == firstNeeded && segments.count > 1
+            $0.number < firstNeeded
         }
         guard !free.isEmpty else { return }
         meets("segmentsLetGo")
         segments.removeFirst(free.count)
         for slot in groups.indices {
-            if let state = groups[slot].hardState, !isPlanted("forgetHardState") { appendHardState(state, slot: slot) }
+            if let state = groups[slot].hardState { appendHardState(state, slot: slot) }
             if groups[slot].base > .zero { appendBase(slot: slot) }
             if groups[slot].commitHint > .zero {
                 appendRecord(RecordHeader(type: .commitHint, group: groups[slot].group, index: groups[slot].commitHint.rawValue))
             }
         }
-        if let incarnation, !isPlanted("forgetRun") {
+        if let incarnation {
             appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue))
         }
         restateMemories()
         appendRecord(RecordHeader(type: .trimmed, index: segments[0].firstSequence))
-        if isPlanted("retireEarly") {
-            retired.append(contentsOf: free)
-        } else {
-            building?.retires.append(contentsOf: free)
-        }
+        building?.retires.append(contentsOf: free)
     }
 }
 

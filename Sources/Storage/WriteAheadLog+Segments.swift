@@ -158,20 +158,18 @@ extension WriteAheadLog {
     }
 
     /// There may be room again.
-    package func askForSegments() { if !isPlanted("fullForEver") { lacksRoom = false } }
+    package func askForSegments() { lacksRoom = false }
 
     /// Recycles or removes segments that are no longer part of the log, oldest first, so that what is left is always
     /// contiguous. One that is still being read waits.
     func recycle(into operations: inout [DiskOperation]) {
-        while let oldest = retired.first,
-            isPlanted("recycleUnderRead") || !reads.contains(where: { $0.segment.number == oldest.number })
-        {
+        while let oldest = retired.first, !reads.contains(where: { $0.segment.number == oldest.number }) {
             retired.removeFirst()
-            if oldest.number > leftThrough || isPlanted("leftSegmentRecycled"), oldest.byteCount == options.segmentBytes,
+            if oldest.number > leftThrough, oldest.byteCount == options.segmentBytes,
                 spares.count < sparesMax
             {
                 spares.append(SpareSegment(file: renamed(oldest, into: &operations), creation: nil))
-            } else if oldest.byteCount <= options.segmentBytes || !isPlanted("largeSegmentStays") {
+            } else {
                 let number = emit(.remove(name: oldest.name), into: &operations)
                 if oldest.number <= leftThrough { removals.append(number) }
             }

@@ -165,7 +165,7 @@ package final class WriteAheadLog {
         guard index <= groups[slot].last else { return }
         groups[slot].locations.cut(from: index.rawValue)
         groups[slot].last = index.previous
-        if !isPlanted("keepReplacedPlaces") { forgetPending(slot: slot) { $0 >= index.rawValue } }
+        forgetPending(slot: slot) { $0 >= index.rawValue }
         for read in reads.indices where reads[read].group == groups[slot].group {
             reads[read].cut(from: index.rawValue)
         }
@@ -295,9 +295,6 @@ package final class WriteAheadLog {
             groups[slot(of: place.group)].locations.append(place.index, at: location)
         }
         durable.append(contentsOf: frame.durable)
-        if isPlanted("durableWhenGathered"), let building {
-            durable += building.durable.filter { if case .persist = $0 { true } else { false } }
-        }
         retired.append(contentsOf: frame.retires)
         if pool.count < 3, frame.block.buffer.capacity <= PendingFrame.keptBytes { pool.append(frame) }
     }

@@ -47,25 +47,4 @@ import Testing
             #expect(one.trace == other.trace)
         }
     }
-
-    @Test(
-        arguments: [
-            (RaftFaults.acknowledgeBeforeSync, false, ["leader completeness", "state machine safety", "log matching"]),
-            (.skipVotePersistence, true, ["election safety"]),
-            (.commitOlderTermByCounting, true, ["leader completeness", "state machine safety"]),
-            (.countWithOldQuorum, false, ["membership", "leader completeness", "state machine safety"]),
-            (.changeAtOnce, false, ["leader completeness", "election safety", "state machine safety", "membership"]),
-            (.stayAfterRemoval, false, ["membership"]),
-        ])
-    func aPlantedFaultIsFound(fault: RaftFaults, isStormy: Bool, words: [String]) {
-        for seed in 1...UInt64(1000) {
-            let changes = fault.rawValue >= RaftFaults.countWithOldQuorum.rawValue
-            let plan = ModelRun.Plan(members: 3, faults: fault, isStormy: isStormy, changes: changes)
-            let violations = ModelRun(seed: seed, plan: plan).run()
-            guard let first = violations.first else { continue }
-            #expect(words.contains { first.hasPrefix($0) }, "seed \(seed): \(first)")
-            return
-        }
-        Issue.record("no seed finds fault \(fault.rawValue)")
-    }
 }

@@ -145,20 +145,4 @@ import Testing
         #expect(raft.role == .follower)
         #expect(raft.leader == nil)
     }
-
-    // MARK: Planted
-
-    @Test func plantedAcknowledgeBeforeSyncAcknowledgesAtOnce() {
-        var member = Solo(term: 1, options: { $0.faults = .acknowledgeBeforeSync })
-        member.receiveAppend(from: 2, term: 1, entries: [1])
-        #expect(member.bodies(to: 2) == [accepted(1)])
-        #expect(member.disk.pending.count == 1)
-    }
-
-    @Test func plantedSkipVotePersistenceForgetsTheVote() {
-        var member = Solo(options: { $0.faults = .skipVotePersistence })
-        member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 2, term: 3)
-        #expect(member.bodies(to: 2) == [.voteResponse(granted: true)])
-        #expect(member.effects.persist?.hardState == HardState(term: Term(3)))
-    }
 }

@@ -122,16 +122,4 @@ import Testing
         }
         #expect(integers == integers.sorted() && integers.count < 60)
     }
-
-    /// A value that is marked as one form and written as another is found, whatever its content says.
-    @Test func aPlantedEmptyChunkIsFound() throws {
-        let subject = TestMachine()
-        subject.machine.execution.limits.faults = .keepEmptyChunk
-        subject.run(["RPUSH", "jobs", String(repeating: "x", count: 9000)])
-        #expect(throws: StateMachine.ReadBackError.self) { _ = try subject.machine.readBack() }
-        subject.machine.execution.limits.faults = []
-        subject.run(["DEL", "jobs"])
-        subject.run(["RPUSH", "jobs", String(repeating: "x", count: 9000)])
-        #expect(try subject.machine.readBack().forms.contains(.chunkOfOneLargeElement))
-    }
 }

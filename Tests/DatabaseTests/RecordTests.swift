@@ -1,6 +1,6 @@
 import Base
 import Commands
-import Database
+@testable import Database
 import RESP
 import Testing
 
@@ -272,7 +272,7 @@ struct RecordTests {
             let machine = TestMachine()
             for number in 0..<50 { machine.run("SET k\(number) v") }
             let record = machine.machine.beginRecord()
-            machine.machine.execution.keyspaces[0].forgetRecords()
+            machine.machine.execution.keyspaces[0].recordedVersion = 0
             machine.run("SET k7 changed")
             while record?.encode(into: ByteBuffer(), budgetBytes: 100) == false {}
         }

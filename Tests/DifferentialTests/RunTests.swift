@@ -59,15 +59,6 @@ import Testing
         #expect(failed * 3 < all * 2, "\(failed) of \(all) failed")
     }
 
-    /// A list of which nothing could be opened again, and one whose chunks are merged in the wrong order.
-    @Test(arguments: StructureFaults.all.map(\.name))
-    func aPlantedBugOfCollectionsIsFound(name: String) throws {
-        let fault = try #require(StructureFaults.all.first { $0.name == name }?.fault)
-        let run = PairRun(coracle: DirectSubject(faults: fault), peer: DirectSubject(salt: 0x1234_5678))
-        let found = try (0..<100).first { try run.run(CommandSequence(SequenceOptions(), number: $0)).mismatch != nil }
-        #expect(found != nil, "\(name) is not found by 100 sequences")
-    }
-
     /// The forms that a long run must have met are those that sequences do meet.
     @Test func sequencesMeetTheFormsOfValues() throws {
         let subject = DirectSubject()

@@ -48,25 +48,4 @@ import Testing
             #expect(one.cluster.manifests == other.cluster.manifests)
         }
     }
-
-    @Test(
-        arguments: [
-            (SnapshotFaults.ignoreColours, true, ["causality"]),
-            (.noMarkersAtOpening, false, ["causality"]),
-            (.noMarkersAtOpening, false, ["content"]),
-            (.stopRecordingEarly, false, ["content"]),
-            (.anyRunTakesPart, false, ["causality", "content"]),
-            // The counts in the manifest see it without an oracle, in production.
-            (.ignoreColours, true, ["contradiction"]),
-            (.noMarkersAtOpening, false, ["contradiction"]),
-            (.stopRecordingEarly, false, ["contradiction"]),
-        ])
-    func aPlantedFaultIsFound(fault: SnapshotFaults, losesMarkers: Bool, words: [String]) {
-        for seed in 1...UInt64(400) {
-            let run = CutRun(seed: seed, plan: .init(faults: fault, losesMarkers: losesMarkers))
-            let violations = run.run()
-            if violations.contains(where: { violation in words.contains { violation.contains($0) } }) { return }
-        }
-        Issue.record("no seed finds fault \(fault.rawValue) by \(words)")
-    }
 }

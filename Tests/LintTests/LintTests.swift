@@ -62,7 +62,7 @@ import Testing
     /// Types that are handed between threads by a discipline that the compiler can't see. Each says so where it stands.
     static let uncheckedSendable: Set<String> = [
         "Sources/Posix/Pacemaker.swift",
-        "Sources/Base/CodeFault.swift", "Sources/Base/Situation.swift",
+        "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Situation.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
         "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift",
     ]

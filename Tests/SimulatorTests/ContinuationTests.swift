@@ -10,7 +10,7 @@ import Testing
 
 /// Clusters that are restored from a run's cuts, or run on from them.
 @Suite struct ContinuationTests {
-    private static func options(
+    static func options(
         _ seed: UInt64, nodes: Int? = nil, duration: Nanoseconds = .milliseconds(1_500), planted: PlantedFault? = nil
     ) -> RunOptions {
         var options = RunOptions(seed: seed, nodeCount: nodes, duration: duration, planted: planted)
@@ -28,21 +28,6 @@ import Testing
             ranOn += report.statistics.ranOn
         }
         #expect(restored > 0 && ranOn > 0)
-    }
-
-    // `restoreOldRuns` stops a node by its own checks, and the tests with it: `kvsim --fault restoreOldRuns` runs that.
-    @Test(arguments: [PlantedFault.restoreWithoutTail, .restoreLowestCommit])
-    func aWrongRestorationIsFound(fault: PlantedFault) {
-        for seed in 1...16 as ClosedRange<UInt64> {
-            // Long enough for a cut with entries that are committed and not applied: a node alone has them in every other seed, three nodes in one
-            // of ten. What one node of several knows to be committed takes several.
-            let nodes = fault == .restoreWithoutTail ? 1 : 3
-            let options = ContinuationTests.options(seed, nodes: nodes, duration: .milliseconds(4_000), planted: fault)
-            guard let violation = Simulation(options).run().violation else { continue }
-            #expect(violation.kind == .restoration, "\(fault.rawValue) was found as \(violation)")
-            return
-        }
-        Issue.record("\(fault.rawValue) was not found")
     }
 
     // MARK: from a cut

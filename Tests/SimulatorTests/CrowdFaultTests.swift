@@ -5,9 +5,9 @@ import Testing
 
 /// Clients that wait for elements, move amounts, listen, or keep what they have read: each bug that only they can meet is found by a few short runs.
 @Suite struct CrowdFaultTests {
-    private static let faults = PlantedFault.allCases.filter { !$0.crowd.isEmpty }
+    static let faults = PlantedFault.allCases.filter { !$0.crowd.isEmpty }
 
-    /// Leaders come and go, and connections break. No node goes down: it would carry out its log without the bug when it starts.
+    /// Leaders come and go, and connections break.
     private static func options(_ seed: UInt64, _ planted: PlantedFault?) -> RunOptions {
         var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(1_500), planted: planted, crowd: true)
         options.faultWeights = [(.transferLeadership, 2), (.isolateLeader, 1), (.resetClients, 2)]
@@ -20,9 +20,11 @@ import Testing
         return options
     }
 
-    @Test(arguments: faults) func aPlantedFaultIsFound(fault: PlantedFault) {
+    @Test(arguments: faults.filter(\.mutants.isEmpty)) func aPlantedFaultIsFound(fault: PlantedFault) { expectFound(fault) }
+
+    func expectFound(_ fault: PlantedFault) {
         for seed in 1...20 as ClosedRange<UInt64> {
-            guard let violation = Simulation(CrowdFaultTests.options(seed, fault)).run().violation else { continue }
+            guard let violation = CrowdFaultTests.options(seed, fault).run().violation else { continue }
             #expect(fault.breaks.contains(violation.kind), "\(fault.rawValue) was found as \(violation)")
             return
         }

@@ -4,32 +4,8 @@ import Testing
 
 @testable import Simulator
 
-/// The oracle of cuts: planted bugs that it must find in whole runs, and short histories that show what it looks at.
+/// The oracle of cuts: short histories that show what it looks at.
 @Suite struct CutOracleTests {
-    private static func run(_ seed: UInt64, _ fault: PlantedFault?) -> RunReport {
-        var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(2_000), planted: fault)
-        options.takesSnapshots = true
-        options.snapshotInterval = .milliseconds(20)
-        options.faultWeights = [(.resetLink, 2), (.resetNode, 1), (.isolateLeader, 1)]
-        options.faultInterval = .milliseconds(60)
-        options.faultDuration = .milliseconds(100)
-        return Simulation(options).run()
-    }
-
-    /// Without the bug the same seed keeps all promises, so it is the bug that is found.
-    @Test(arguments: [PlantedFault.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly])
-    func aPlantedFaultIsFound(fault: PlantedFault) {
-        for seed in 1...8 as ClosedRange<UInt64> {
-            guard let violation = CutOracleTests.run(seed, fault).violation else { continue }
-            #expect(violation.kind == .cut, "\(fault.rawValue) was found as \(violation)")
-            let clean = CutOracleTests.run(seed, nil)
-            #expect(clean.violation == nil && clean.statistics.completeSnapshots > 3, "\(clean.summary)")
-            return
-        }
-        Issue.record("\(fault.rawValue) was not found")
-    }
-
-    // MARK: short histories
 
     private let id = SnapshotID(7)
 

@@ -6,7 +6,7 @@ import Testing
 @testable import Simulator
 
 @Suite struct SimulationTests {
-    private static func run(_ options: RunOptions) -> RunReport { Simulation(options).run() }
+    private static func run(_ options: RunOptions) -> RunReport { options.run() }
 
     private static func options(_ seed: UInt64, planted: PlantedFault? = nil) -> RunOptions {
         RunOptions(seed: seed, duration: .milliseconds(1_500), planted: planted)
@@ -73,7 +73,7 @@ import Testing
 
     /// Runs seeds of a world in which mostly one thing fails until a bug in consensus breaks a promise. The same seed without the bug
     /// breaks none.
-    private func expectFound(_ fault: PlantedFault, seeds: ClosedRange<UInt64>, _ shape: (inout RunOptions) -> Void) {
+    func expectFound(_ fault: PlantedFault, seeds: ClosedRange<UInt64>, _ shape: (inout RunOptions) -> Void) {
         func run(_ seed: UInt64, _ planted: PlantedFault?) -> RunReport {
             var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(4_000), planted: planted)
             options.thinkTime = .milliseconds(20)
@@ -99,13 +99,13 @@ import Testing
         Issue.record("\(fault.rawValue) was not found")
     }
 
-    @Test(arguments: [PlantedFault.trimTooFar, .unsyncedStateFiles, .keepUnknown, .trustUnread])
-    func aPlantedFaultOfStateFilesIsFound(fault: PlantedFault) {
+    @Test func unsyncedStateFilesAreFound() { expectFoundInStateFiles(.unsyncedStateFiles) }
+
+    func expectFoundInStateFiles(_ fault: PlantedFault) {
         expectFound(fault, seeds: 1...20) { options in
             options.stateFiles.logBytesMin = 1 << 15
             options.stateFiles.tailBytes = 0
             options.stateFiles.chunkBytes = 4096
-            options.stateFiles.faults = options.planted?.stateFileFaults ?? []
             options.log.segmentBytes = 8 * 4096
             options.faultWeights = fault == .keepUnknown ? [(.isolateNode, 1)] : [(.crashNode, 1)]
             options.faultInterval = .milliseconds(200)
@@ -114,50 +114,10 @@ import Testing
         }
     }
 
-    /// A list whose state file could not be opened again.
-    @Test func aListThatIsNotStoredWholeIsFound() {
-        expectFound(.keepEmptyChunk, seeds: 1...20) { options in
-            options.stateFiles.logBytesMin = 1 << 15
-            options.generatorCount = 4
-        }
-    }
-
-    @Test func acknowledgingBeforeTheSyncIsFound() {
-        expectFound(.acknowledgeBeforeSync, seeds: 1...4) { options in
-            options.faultWeights = [(.crashAfterReply, 1)]
-            options.faultInterval = .milliseconds(300)
-            options.faultDuration = .milliseconds(100)
-            options.disk.write = .microseconds(2_000)...Nanoseconds.microseconds(4_000)
-            options.writesInline = false
-        }
-    }
-
-    @Test func committingAnOlderTermByCountingIsFound() {
-        expectFound(.commitOlderTermByCounting, seeds: 1...12) { options in
-            options.faultWeights = [(.figure8, 1)]
-            options.raft.appendBytesMax = 1
-            options.faultInterval = .milliseconds(100)
-        }
-    }
-
-    @Test func aNodeThatVotesThoughItCameBackWithLessIsFound() {
-        expectFound(.trustForgetful, seeds: 1...12) { options in
-            options.faultWeights = [(.forgottenCopy, 1)]
-            options.faultInterval = .milliseconds(200)
-        }
-    }
-
     @Test func aLeaderThatTrustsItsOwnClockIsFound() {
         expectFound(.trustOwnClock, seeds: 1...20) { options in
             options.faultWeights = [(.wallJump, 2), (.crashNode, 1)]
             options.faultInterval = .milliseconds(200)
-        }
-    }
-
-    @Test func forgettingAVoteIsFound() {
-        expectFound(.skipVotePersistence, seeds: 1...40) { options in
-            options.faultWeights = [(.doubleVote, 1)]
-            options.faultInterval = .milliseconds(100)
         }
     }
 }

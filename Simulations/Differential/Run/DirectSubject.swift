@@ -12,7 +12,6 @@ package final class DirectSubject: Subject {
     private var time: WallTime
     private let clock: () -> WallTime
     private let salt: UInt64
-    private let faults: StructureFaults
     private var database = 0
     private var version = RESPVersion.two
     /// Items applied so far.
@@ -32,14 +31,12 @@ package final class DirectSubject: Subject {
     ///
     /// - Parameters:
     ///   - salt: another one makes other random choices and another order of keys.
-    ///   - faults: bugs to plant in collections.
     ///   - clock: the time when a sequence begins; within a sequence it goes on by itself.
     package init(
-        salt: UInt64 = 0, faults: StructureFaults = [],
+        salt: UInt64 = 0,
         clock: @escaping () -> WallTime = { WallTime(microseconds: 1_700_000_000_000_000) }
     ) {
         self.salt = salt
-        self.faults = faults
         self.clock = clock
         machine = StateMachine(seed: 1)
         time = clock()
@@ -47,7 +44,6 @@ package final class DirectSubject: Subject {
 
     package func begin(_ sequence: CommandSequence) throws(SubjectError) {
         machine = StateMachine(seed: UInt64(sequence.number) &* 0x9E37_79B9_7F4A_7C15 ^ salt)
-        machine.execution.limits.faults = faults
         time = clock()
         database = 0
         items = 0
@@ -158,7 +154,6 @@ package final class DirectSubject: Subject {
             // In one piece, in the usual ones, or in the smallest.
             let found = try machine.readBack(budgetBytes: [1 << 20, 1 << 14, 64][Int(items % 3)])
             machine = found.machine
-            machine.execution.limits.faults = faults
             forms.formUnion(found.forms)
             reply.ok()
         } catch {

@@ -20,16 +20,16 @@ extension Simulation {
 
     /// A snapshot has ended: perhaps another cluster goes on from it.
     func continueFrom(_ manifest: SnapshotManifest) throws(Violation) {
-        let planted = options.planted?.restorationFaults ?? []
-        let most = planted.isEmpty ? Simulation.continuationsMax : .max
+        let restoresEveryCut = options.planted?.isOfRestoring == true
+        let most = restoresEveryCut ? .max : Simulation.continuationsMax
         guard options.continuesFromCuts, continuations < most, manifest.outcome != .aborted else { return }
-        guard continuationRandom.chance(1, in: planted.isEmpty ? 3 : 1), let parts = try partsOnDisks(manifest) else { return }
-        if planted.isEmpty, manifest.missing.isEmpty, hasAllMembers(manifest), !cutsInScripts.contains(manifest.id),
+        guard continuationRandom.chance(1, in: restoresEveryCut ? 1 : 3), let parts = try partsOnDisks(manifest) else { return }
+        if !restoresEveryCut, manifest.missing.isEmpty, hasAllMembers(manifest), !cutsInScripts.contains(manifest.id),
             continuationRandom.chance(1, in: 2)
         {
             try runOn(manifest, parts)
         } else {
-            try restore(manifest, parts, planted)
+            try restore(manifest, parts)
         }
     }
 
@@ -53,13 +53,10 @@ extension Simulation {
 
     // MARK: restored clusters
 
-    private func restore(
-        _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], _ planted: RestorationFaults
-    ) throws(Violation) {
+    private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
         let restoration: Restoration
         do throws(RestorationError) {
-            restoration = try Restoration(
-                manifest, parts, allowsMissing: true, scriptStretch: options.scriptStretch, faults: planted)
+            restoration = try Restoration(manifest, parts, allowsMissing: true, scriptStretch: options.scriptStretch)
         } catch {
             throw Violation(.restoration, "nothing can be restored from snapshot \(manifest.id): \(error)")
         }

@@ -1,12 +1,9 @@
-import Consensus
-import Database
-import DistributedSnapshot
-import Node
-
-/// A bug planted on purpose, to prove that a checker is not blind: in the node itself, or in the simulated world in the place
-/// of one that a node could have.
+/// A deliberate bug that one particular checker must find. A run with such a fault uses options that favour it.
+///
+/// Faults in the simulated world work in every build. Faults in the product need their `mutants`, which only the mutated copy of
+/// the tree has (`Tests/simulation/catalogue`).
 package enum PlantedFault: String, CaseIterable, Sendable {
-    // In consensus; see `RaftFaults`.
+    // In consensus.
     /// A leader commits entries of older terms by counting replicas (paper, Figure 8).
     case commitOlderTermByCounting
     /// Votes and acknowledgements leave before they are on disk.
@@ -22,7 +19,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// A node that was removed is elected.
     case stayAfterRemoval
 
-    // In distributed snapshots; see `SnapshotFaults`.
+    // In distributed snapshots.
     /// Markers are lost, and the colours of frames are not looked at.
     case loseMarkers
     /// A new channel does not begin with the markers of open snapshots.
@@ -30,7 +27,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// The recording of a channel stops too soon.
     case stopRecordingEarly
 
-    // In state files; see `StateFileFaults`.
+    // In state files.
     /// The log is trimmed as if no state file could be damaged.
     case trimTooFar
     /// Connections that wait for replies which nobody knows are not closed.
@@ -38,11 +35,11 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// Files are relied on without having been read back.
     case trustUnread
 
-    // In collections; see `StructureFaults`.
+    // In collections.
     /// A list keeps an empty chunk in front of a large element, and is not stored whole.
     case keepEmptyChunk
 
-    // In commands that wait and transactions; see `ExecutionFaults`.
+    // In commands that wait and transactions.
     /// A new leader knows of nobody who waits.
     case forgetWaiters
     /// Who waits is served twice.
@@ -62,7 +59,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// A client sees the state in the middle of a script.
     case readWithinScript
 
-    // In restorations of cuts; see `RestorationFaults`.
+    // In restorations of cuts.
     /// What is committed and not applied is left out.
     case restoreWithoutTail
     /// The part that knows least is taken.
@@ -108,72 +105,34 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// A node asks for a block of a file that does not exist.
     case strayWrite
 
-    /// The bugs to plant in consensus.
-    var raftFaults: RaftFaults {
+    /// The mutants (files in `Simulations/Mutants`) that must be active during the run.
+    package var mutants: [String] {
         switch self {
-        case .commitOlderTermByCounting: .commitOlderTermByCounting
-        // The others would tell the node what it forgot.
-        case .acknowledgeBeforeSync: [.acknowledgeBeforeSync, .trustForgetful]
-        case .skipVotePersistence: [.skipVotePersistence, .trustForgetful]
-        case .trustForgetful, .forgetWrites: .trustForgetful
-        case .countWithOldQuorum: .countWithOldQuorum
-        case .changeAtOnce: .changeAtOnce
-        case .stayAfterRemoval: .stayAfterRemoval
+        case .commitOlderTermByCounting: ["countOlderTerm", "raftChecksOff"]
+        // Without `trustForgetful`, the peers would tell the node what it lost.
+        case .acknowledgeBeforeSync, .skipVotePersistence: [rawValue, "trustForgetful", "raftChecksOff"]
+        case .trustForgetful, .forgetWrites: ["trustForgetful", "raftChecksOff"]
+        case .countWithOldQuorum, .changeAtOnce, .stayAfterRemoval: [rawValue, "raftChecksOff"]
+        case .loseMarkers: [rawValue, "ignoreColours"]
+        case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [rawValue, "restoreUnchecked"]
+        case .noMarkersAtOpening, .stopRecordingEarly, .trimTooFar, .keepUnknown, .trustUnread, .keepEmptyChunk, .forgetWaiters,
+            .serveTwice, .serveLast, .keepHandovers, .missReturn, .skipAtReturn, .scriptClock:
+            [rawValue]
         default: []
         }
     }
 
-    /// Whether the bug shows only where members come and go.
+    /// Whether the bug shows only when the membership changes.
     var isOfMembers: Bool { [.countWithOldQuorum, .changeAtOnce, .stayAfterRemoval].contains(self) }
 
-    /// The bugs to plant in distributed snapshots.
-    var snapshotFaults: SnapshotFaults {
-        switch self {
-        case .loseMarkers: [.loseMarkers, .ignoreColours]
-        case .noMarkersAtOpening: .noMarkersAtOpening
-        case .stopRecordingEarly: .stopRecordingEarly
-        default: []
-        }
-    }
+    /// Whether the bug is in taking a snapshot.
+    var isOfSnapshots: Bool { [.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly].contains(self) }
 
-    /// The bugs to plant in state files.
-    var stateFileFaults: StateFileFaults {
-        switch self {
-        case .trimTooFar: .trimTooFar
-        case .keepUnknown: .keepUnknown
-        case .trustUnread: .trustUnread
-        default: []
-        }
-    }
+    /// Whether the bug is in restoring a snapshot.
+    var isOfRestoring: Bool { [.restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns].contains(self) }
 
-    /// The bugs to plant in collections.
-    var structureFaults: StructureFaults { self == .keepEmptyChunk ? .keepEmptyChunk : [] }
-
-    /// The bugs to plant in commands that wait and in transactions.
-    var executionFaults: ExecutionFaults {
-        switch self {
-        case .forgetWaiters: .forgetWaiters
-        case .serveTwice: .serveTwice
-        case .serveLast: .serveLast
-        case .keepHandovers: .keepHandovers
-        case .missReturn: .missReturn
-        case .skipAtReturn: .skipAtReturn
-        default: []
-        }
-    }
-
-    /// The bugs to plant in restorations.
-    var restorationFaults: RestorationFaults {
-        switch self {
-        case .restoreWithoutTail: [.ignoreTail]
-        case .restoreLowestCommit: [.lowestCommit]
-        case .restoreOldRuns: [.keepRuns]
-        default: []
-        }
-    }
-
-    /// Whether the bug shows only where there are state files.
-    var needsStateFiles: Bool { self == .unsyncedStateFiles || !stateFileFaults.isEmpty || !structureFaults.isEmpty }
+    /// Whether the bug shows only when nodes write state files.
+    var needsStateFiles: Bool { [.unsyncedStateFiles, .trimTooFar, .keepUnknown, .trustUnread, .keepEmptyChunk].contains(self) }
 
     /// The clients of the crowd that may meet the bug.
     var crowd: Crowd {
@@ -214,7 +173,6 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         // Later replies take the place of those that never come.
         case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry]
         case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [.restoration]
-        // A node that starts anew carries out its log before the bug is planted in it.
         case .forgetWaiters: [.liveness, .stateDigest]
         case .serveTwice, .serveLast, .keepHandovers: [.exactlyOnce, .convergence, .stateDigest]
         case .missReturn: [.transaction, .stateDigest]

@@ -188,7 +188,6 @@ package struct RunOptions: Sendable {
         let base = random.choice(of: [30, 100, 100, 500, 4000] as [UInt64])
         delay = .microseconds(base)...Nanoseconds.microseconds(base * 3)
         raft = RunOptions.drawRaft(&random)
-        raft.faults = planted?.raftFaults ?? []
         // One entry at a time over a slow network: no follower could keep up.
         if base > 500 { raft.appendBytesMax = max(raft.appendBytesMax, 1 << 16) }
         log = LogOptions(
@@ -263,7 +262,6 @@ package struct RunOptions: Sendable {
         scriptSlice = planted == .readWithinScript ? 50 : scripting.choice(of: [50, 50, 1_000, 100_000])
         scriptStretch = scriptSlice * 5
         if random.chance(2, in: 3) || planted?.needsStateFiles == true { stateFiles = RunOptions.drawStateFiles(&random) }
-        stateFiles.faults = planted?.stateFileFaults ?? []
         asksForSaves = random.chance(1, in: 4)
         // A generator of its own, too.
         var losingFiles = RandomGenerator(seed: seed ^ 0x6C6F_7369_6E67)
@@ -272,13 +270,12 @@ package struct RunOptions: Sendable {
         if stateFiles.retryDelay >= stallBound { filesLostOneIn = 0 }
         var snapshotRandom = Randomness(seed: seed).generator(for: .snapshots)
         let drawsSnapshots = snapshotRandom.chance(1, in: 2)
-        let plantsInCuts = !(planted?.snapshotFaults ?? []).isEmpty || !(planted?.restorationFaults ?? []).isEmpty
+        let plantsInCuts = planted?.isOfSnapshots == true || planted?.isOfRestoring == true
         takesSnapshots = drawsSnapshots || plantsInCuts
         // Another bug is to be found where it is, and not by what follows from it elsewhere.
-        continuesFromCuts = planted.map { !$0.restorationFaults.isEmpty } ?? true
+        continuesFromCuts = planted?.isOfRestoring ?? true
         snapshotInterval = .milliseconds(snapshotRandom.choice(of: [20, 100, 400]))
         snapshots = RunOptions.drawSnapshots(&snapshotRandom)
-        snapshots.faults = planted?.snapshotFaults ?? []
         // Another bug is to be found where it is.
         let needed = planted?.crowd ?? []
         if planted == nil ? crowd || seed % 3 == 0 : !needed.isEmpty { drawCrowd(needed) }

@@ -7,11 +7,9 @@ import Node
 extension Simulation {
     func observe(_ machine: Machine) throws(Violation) {
         guard let node = machine.node else { return }
-        if let planted = options.planted {
-            node.machine.execution.limits.faults = planted.structureFaults
-            node.machine.execution.faults = planted.executionFaults
-            if planted == .scriptClock { node.machine.execution.plantedClock = machine.clock.now(at: time).wall }
-        }
+        #if Mutants
+            if options.planted == .scriptClock { MutantSwitch.nodeClock = machine.clock.now(at: time).wall }
+        #endif
         if let violation = work?.violation { throw violation }
         let raft = node.raft
         if node.filesWrittenWrong > 0 {

@@ -201,8 +201,17 @@ package final class Simulation {
         let continued = continuations
         try happen(next.event)
         steps += 1
-        if CodeFault.areBuiltIn { noteMoments(mayFork: maySpring && continuations == continued) }
+        if Simulation.countsCoverage { noteMoments(mayFork: maySpring && continuations == continued) }
         if steps == options.fork, options.variant != 0 { fork() }
+    }
+
+    /// Only a build with the trait `Simulation` counts coverage marks.
+    package static var countsCoverage: Bool {
+        #if Simulation
+            true
+        #else
+            false
+        #endif
     }
 
     private func happen(_ event: Event) throws(Violation) {

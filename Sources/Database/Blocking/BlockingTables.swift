@@ -85,7 +85,6 @@ struct AbsentNodeRecords: SystemTable {
 
     static func index(_ execution: Execution) {
         execution.forEachRecord(kind) { key, _, _ in
-            if isPlanted("loadedAbsentServed") { return }
             execution.waiters.park(NodeID(UInt32(truncatingIfNeeded: key.integer(at: 0, as: UInt64.self).bigEndian)))
         }
     }

@@ -148,7 +148,6 @@ extension Execution {
     }
 
     private func serve(_ line: WaitingLine) {
-        if faults.contains(.serveLast) { return serveLast(line) }
         var walk = line.walk
         while let (sequence, queue) = walk.step() {
             // Others may have gone with one before (KV.ONCE).
@@ -161,21 +160,6 @@ extension Execution {
                 if !tryAgain(waiter) && queue.group != nil && clusterVersion >= .second { continue }
             }
             walk.goOn(in: queue, behind: sequence)
-        }
-    }
-
-    /// Planted: who came last is served first.
-    private func serveLast(_ line: WaitingLine) {
-        var sequences: [UInt64] = []
-        var walk = line.walk
-        while let (sequence, queue) = walk.step() {
-            sequences.append(sequence)
-            walk.goOn(in: queue, behind: sequence)
-        }
-        for sequence in sequences.reversed() {
-            select(line.database)
-            let isThere = line.key.withView { peek($0)?.holds(line.type) ?? false }
-            if let waiter = waiters[sequence], isThere || waiter.needsKey { _ = tryAgain(waiter) }
         }
     }
 
@@ -204,13 +188,8 @@ extension Execution {
         carryOutAgain(waiter)
         isTriedAgain = false
         if waitsOn { return false }
-        if faults.contains(.serveTwice) {
-            isTriedAgain = true
-            carryOutAgain(waiter)
-            isTriedAgain = false
-        }
         forget(waiter)
-        if let once = waiter.once, !isPlanted("onceTwinWaitsOn") { answerOthers(with: once) }
+        if let once = waiter.once { answerOthers(with: once) }
         return true
     }
 

@@ -96,7 +96,7 @@ extension Execution {
 
     /// Two databases have changed places, and what was taken out of them goes back to where its list is now.
     func swapHandovers(_ first: Int, _ second: Int) {
-        if clusterVersion < .second || isPlanted("swapLeavesHandovers") { return }
+        if clusterVersion < .second { return }
         rewriteHandovers { place, record in
             let other: Int
             switch Int(record.view[place]) {
@@ -164,7 +164,6 @@ extension Execution {
         handoverWords.append(record.dropFirst(reader.offset))
         handovers.remove(sequence, of: client)
         removeRecord(.handover, sequenceKey(sequence))
-        if faults.contains(.keepHandovers) { return }
         item.owner = client.owner
         item.incarnation = client.incarnation
         item.connection = client.connection

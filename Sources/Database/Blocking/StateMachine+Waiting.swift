@@ -2,15 +2,6 @@ import Base
 
 // What becomes of waiting commands and handovers when a connection closes, a node ends, or nothing is heard of it.
 extension StateMachine {
-    /// Planted: a new leader knows of nobody who waits.
-    func forgetWaiters() {
-        // An entry without items begins nothing that would say so.
-        execution.isRead = false
-        for waiter in execution.waiters.inOrder { execution.forget(waiter) }
-        execution.endCommand()
-        execution.observersChanged()
-    }
-
     // MARK: nodes without a link
 
     /// Whether the clients of a node are passed over.

@@ -22,7 +22,7 @@ extension Execution {
         noteChange(key)
         keyspace.move(key, to: destination, in: other, stamp: stamp())
         notify(.new, "new", destination, in: other)
-        if !isPlanted("renameTellsNobody") { noteChange(destination, in: other) }
+        noteChange(destination, in: other)
     }
 
     /// Copies a key that is there with value and deadline to another name or database, whose old value is dropped.
@@ -64,7 +64,7 @@ extension Execution {
     package func swapDatabases(_ first: Int, _ second: Int) {
         _ = stamp()
         if first == second { return }
-        if observers.contains(.watches), !isPlanted("swapSparesWatches") {
+        if observers.contains(.watches) {
             breakWatches(ofAll: first, replacedBy: second)
             breakWatches(ofAll: second, replacedBy: first)
         }

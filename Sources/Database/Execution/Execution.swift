@@ -45,8 +45,6 @@ import RESP
     /// How many of `changes` only cached a script. Meaningful only as a difference within one item.
     var scriptCacheChanges: UInt64 = 0
     package let usage: KeyUsage = KeyUsage()
-    /// Bugs that were planted.
-    package var faults: ExecutionFaults = []
     /// Whether only reading is allowed.
     package internal(set) var isRead = false
     /// Whether a read notes that the key is used; not for a connection that said CLIENT NO-TOUCH. The node's own.
@@ -112,8 +110,6 @@ import RESP
     package var scriptMeter = ScriptMeter()
     /// What the log says of the script at work.
     package var scriptOrders = ScriptOrders()
-    /// Planted: scripts read this clock, which is not the log's.
-    package var plantedClock: WallTime?
     /// A script stands still in the middle of its work, and with it all that follows it, innermost first.
     package var isSuspended = false
     var continuations: [() -> Void] = []

@@ -11,9 +11,7 @@ package struct FormSurvey {
 
     package init(_ machine: StateMachine) {
         limits = machine.execution.limits
-        var parameters = limits
-        parameters.faults = []
-        if parameters != CollectionLimits() { forms.insert(.changedParameter) }
+        if limits != CollectionLimits() { forms.insert(.changedParameter) }
         if !machine.pieces.partials.isEmpty { forms.insert(.commandInPieces) }
         if machine.execution.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
         for (number, keyspace) in machine.execution.databases.enumerated() where keyspace.count > 0 {

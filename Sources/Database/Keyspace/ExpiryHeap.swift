@@ -78,7 +78,7 @@ final class ExpiryHeap {
         if index == count { return }
         self[index] = last
         last.entry.heapIndex = index
-        if !isPlanted("heapStaysUnsorted") { siftDown(index) }
+        siftDown(index)
         siftUp(index)
     }
 

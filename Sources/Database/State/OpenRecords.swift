@@ -44,7 +44,7 @@ final class OpenRecords {
         check(list.count == count - 1, "a record is open until its end")
         for keyspace in record.keyspaces {
             keyspace.recordedVersion =
-                isPlanted("oneRecordEndsAll") ? 0 : list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
+                list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
         }
     }
 

@@ -393,7 +393,7 @@ package final class StateLoader {
             Unmanaged.passUnretained(value).release()
         }
         keyspace.accountMoved(entry)
-        if head.type == .hash && head.form & StateForm.fieldDeadlines != 0 && !isPlanted("loadedFieldsStay") {
+        if head.type == .hash && head.form & StateForm.fieldDeadlines != 0 {
             keyspace.fieldDeadlinesChanged(entry)
             keyspace.open.close()
         }

@@ -201,7 +201,7 @@ package final class StateRecord {
         output.append(byte: StateFormat.pieceItem)
         output.append(variable: UInt64(partial.owner.rawValue))
         output.append(variable: UInt64(count))
-        output.append(partial.bytes.view.slice(isPlanted("piecesFromStart") ? 0 : partialBytesDone, count))
+        output.append(partial.bytes.view.slice(partialBytesDone, count))
         partialBytesDone += count
         if partialBytesDone < partial.count { return }
         partialBytesDone = 0
@@ -246,7 +246,7 @@ package final class StateRecord {
 
     /// Whether an entry is the recorded state's and still to be encoded.
     func needs(_ entry: StoredKey, hash: UInt64, of keyspace: Keyspace) -> Bool {
-        if entry.version > version || isPlanted("recordMissesNewest") && entry.version == version { return false }
+        if entry.version > version { return false }
         let number = numberOf[keyspace.identity]
         if number < database || number == database && (isAtEnd || hash < bound) { return false }
         check(sources[number].dropped == nil, "what a flush left behind is older than what came after it")
@@ -329,7 +329,7 @@ package final class StateRecord {
         if !entry.isString {
             let value = entry.collection
             if value.memoryBytes > StateRecord.smallCollectionBytes {
-                return add(.collection(isPlanted("recordWithoutCopy") ? value : value.copy()), of: entry, database, bytes: 0)
+                return add(.collection(value.copy()), of: entry, database, bytes: 0)
             }
             select(database, &selected, output)
             return appendCollection(entry, value, database, output)

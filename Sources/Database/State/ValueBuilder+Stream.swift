@@ -134,9 +134,7 @@ final class StreamBuilder: ValueBuilder {
         guard let group = edit?.group, group.hasConsumer(pending.consumer) else { throw .bad("a pending entry has a consumer") }
         if let lastPending, id <= lastPending { throw .bad("a group's pending entries ascend") }
         lastPending = id
-        var kept = pending
-        if isPlanted("loadedDeliveriesOne") { kept.deliveryCount = 1 }
-        if keeps { group.put(id, kept, old: nil) }
+        if keeps { group.put(id, pending, old: nil) }
         groupDigest.append(id, pending, consumer: Digest(group.consumerName(pending.consumer), seed: seed))
         left -= 1
     }

@@ -60,7 +60,7 @@ struct SessionTable {
         for session in sessions {
             output.append(variable: UInt64(session.node.rawValue))
             output.append(variable: session.incarnation.rawValue)
-            output.append(variable: session.lastApplied &- (isPlanted("sessionOneBehind") ? 1 : 0))
+            output.append(variable: session.lastApplied)
         }
     }
 

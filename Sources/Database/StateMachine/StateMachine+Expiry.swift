@@ -31,7 +31,7 @@ extension StateMachine {
         for keyspace in execution.keyspaces[(execution.removesExpiredKeys ? 0 : Execution.databases)...] where keyspace.count > 0
         {
             guard let deadline = keyspace.nextDeadline else { continue }
-            if let known = soonest, known.deadline <= deadline || isPlanted("firstDatabaseExpires") { continue }
+            if let known = soonest, known.deadline <= deadline { continue }
             soonest = (deadline, keyspace)
         }
         return soonest

@@ -119,7 +119,7 @@ package final class StateMachine {
         execution.entryIndex = index
         execution.entryFormat = payload[0]
         execution.scriptOrders.entryBegins(index)
-        if !isPlanted("seedOutlivesEntry") { execution.random = RandomGenerator(seed: header.seed) }
+        execution.random = RandomGenerator(seed: header.seed)
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         open = OpenEntry(index: index, term: term, reader: reader)
@@ -158,7 +158,7 @@ package final class StateMachine {
     }
 
     private func forgetEarlierRuns() {
-        for run in runsBegun where !isPlanted("keepEarlierRuns") { runsOver(of: run.owner, before: run.incarnation) }
+        for run in runsBegun { runsOver(of: run.owner, before: run.incarnation) }
         runsBegun.removeAll()
     }
 
@@ -184,7 +184,7 @@ package final class StateMachine {
             let number = batch.first + UInt64(entry.batchItems)
             entry.batchItems += 1
             guard let session = sessions[batch.owner], session.incarnation == batch.incarnation,
-                number == session.lastApplied + 1 || isPlanted("executeAgain") && number == session.lastApplied
+                number == session.lastApplied + 1
             else {
                 meets("carriedOutOnce")
                 statistics.itemsSkipped += 1
@@ -223,7 +223,7 @@ package final class StateMachine {
             } else if session.incarnation < batch.incarnation {
                 sessions.begin(batch.owner, batch.incarnation)
                 runsBegun.append((batch.owner, batch.incarnation))
-                if !isPlanted("piecesOutliveRun") { pieces.drop(batch.owner) }
+                pieces.drop(batch.owner)
             }
         } else {
             sessions.begin(batch.owner, batch.incarnation)
@@ -295,7 +295,6 @@ package final class StateMachine {
     package func applyEmpty(index: LogIndex, term: Term) {
         check(open == nil && index == appliedIndex.next, "entries are applied in order, without gaps")
         check(term >= appliedTerm, "terms do not go back")
-        if execution.faults.contains(.forgetWaiters) && term > appliedTerm { forgetWaiters() }
         appliedIndex = index
         appliedTerm = term
     }
@@ -325,7 +324,7 @@ package final class StateMachine {
     ) {
         check(open == nil && !execution.isSuspended, "nobody reads in the middle of an entry")
         check(command.scope(of: arguments) == .read || command.runsScript, "only commands of scope read and scripts are read")
-        execution.now = isPlanted("readExpiresKeys") ? max(time, readTime) : time
+        execution.now = time
         execution.observedTime = max(time, readTime)
         execution.random = RandomGenerator(seed: random)
         execution.isRead = true

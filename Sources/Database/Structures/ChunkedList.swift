@@ -4,15 +4,11 @@ import Base
 @usableFromInline struct ListChunkLimit: Equatable, Sendable {
     /// Positive: elements of a chunk. Negative: -1 to -5 for 4, 8, 16, 32, 64 KiB.
     let rawValue: Int
-    let faults: StructureFaults
 
-    init(_ rawValue: Int, faults: StructureFaults = []) {
-        self.rawValue = rawValue
-        self.faults = faults
-    }
+    init(_ rawValue: Int) { self.rawValue = rawValue }
 
     @inline(__always)
-    init(_ limits: CollectionLimits) { self.init(limits.listSize, faults: limits.faults) }
+    init(_ limits: CollectionLimits) { self.init(limits.listSize) }
 
     /// The default: 8 KiB.
     @usableFromInline static let standard = ListChunkLimit(-2)
@@ -89,7 +85,7 @@ struct ChunkedList {
         let (path, inside) = tree.path(to: index)
         let found = PackedList(page: path.leaf)
         // The empty chunk that a list begins with takes what it gets: in a tree no chunk is empty.
-        if found.count == 0 && !limit.faults.contains(.keepEmptyChunk) || fits(element, in: found) {
+        if found.count == 0 || fits(element, in: found) {
             var chunk = writable(path)
             chunk.insert(
                 element, at: inside == 0 ? chunk.first : inside == chunk.count ? chunk.end : chunk.position(ofIndex: inside))

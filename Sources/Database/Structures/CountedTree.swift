@@ -307,8 +307,7 @@ struct TreePath {
             leaf.copyEntries(of: b, 0..<b.count)
             return leaf.page
         default:
-            var (a, b) = (PackedList(page: left), PackedList(page: right))
-            if chunkLimit.faults.contains(.mergeBackwards) { swap(&a, &b) }
+            let (a, b) = (PackedList(page: left), PackedList(page: right))
             let (bytes, count) = (a.byteCount + b.byteCount + PackedList.frameBytes, a.count + b.count)
             if chunkLimit.isExceeded(bytes: bytes + bytes / 4, count: count + (count + 3) / 4) { return nil }
             var list = a.copied()

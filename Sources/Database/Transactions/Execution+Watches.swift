@@ -52,8 +52,7 @@ extension Execution {
         setRecord(.watch, recordKey, value.view)
         watches.add(
             WatchTable.Key(
-                database: database, name: name.array, wasAlive: entry != nil, fields: fields,
-                text: faults.contains(.missReturn) ? text(at: name) : nil),
+                database: database, name: name.array, wasAlive: entry != nil, fields: fields),
             of: client)
     }
 
@@ -100,10 +99,9 @@ extension Execution {
 
     /// Time passes without a command: a key may have been due since, or a field of it.
     private func isAsItWas(_ key: WatchTable.Key) -> Bool {
-        if let text = key.text { return key.name.withView { self.text(at: $0) } == text }
         if !key.wasAlive { return true }
         return key.name.withView { name in
-            guard let entry = keyspaces[key.database].find(name), isAlive(entry) || isPlanted("watchOutlivesDeadline")
+            guard let entry = keyspaces[key.database].find(name), isAlive(entry)
             else { return false }
             return key.fields < 0 || visibleFields(entry) == key.fields
         }
@@ -118,18 +116,8 @@ extension Execution {
 
     // MARK: changes
 
-    /// The string at a key of the selected database.
-    private func text(at name: ByteView) -> [UInt8] {
-        let (buffer, outer) = (ByteBuffer(), reply)
-        reply = ReplyWriter(buffer)
-        if let entry = peek(name), entry.isString { replyString(entry) }
-        reply = outer
-        return buffer.view.array
-    }
-
     /// Notes that a key has changed, was made or is about to go.
     func breakWatches(_ name: ByteView, _ database: Int) {
-        if faults.contains(.missReturn) { return }
         watches.changed(name, database) { key in
             // That a key goes which was due at WATCH already, or came due with SWAPDB, is no change.
             if key.wasAlive { return true }
@@ -160,7 +148,7 @@ extension Execution {
         for watcher in broken {
             forgetRecords(watcher)
             watches.forgetKeys(watcher)
-            if !isPlanted("brokenWatchUnrecorded") { setRecord(.watch, brokenRecord(watcher.client), ByteView("!")) }
+            setRecord(.watch, brokenRecord(watcher.client), ByteView("!"))
         }
         endCommand()
     }

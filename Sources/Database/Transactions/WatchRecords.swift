@@ -34,7 +34,7 @@ struct WatchRecords: SystemTable {
                     fields: Int(value.integer(at: 1, as: Int64.self))),
                 of: client)
         }
-        if !watches.isEmpty && !isPlanted("loadedWatchesBlind") { execution.observers.insert(.watches) }
+        if !watches.isEmpty { execution.observers.insert(.watches) }
     }
 
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {

@@ -12,8 +12,6 @@ final class WatchTable {
         let wasAlive: Bool
         /// Fields of a hash that have deadlines: when one is over, the hash has changed though nobody did anything. -1 without such fields.
         let fields: Int
-        /// The string that it held; noted where a bug is planted alone (`ExecutionFaults.missReturn`).
-        var text: [UInt8]?
     }
 
     final class Watcher {
@@ -81,7 +79,7 @@ final class WatchTable {
     /// Drops a client's keys from the index.
     func forgetKeys(_ watcher: Watcher) {
         if !watcher.isBroken { unlink(watcher) }
-        if !isPlanted("watchedBytesLeak") { for key in watcher.keys { byteCount -= key.name.count } }
+        for key in watcher.keys { byteCount -= key.name.count }
         watcher.keys.removeAll()
     }
 
@@ -99,7 +97,6 @@ final class WatchTable {
             let key = link.watcher.keys[link.index]
             let isBroken = key.database == database && key.name.withView { $0.equals(name) } && isChange(key)
             if isBroken { `break`(link.watcher) }
-            if isBroken && isPlanted("firstWatcherOnly") { return }
         }
     }
 

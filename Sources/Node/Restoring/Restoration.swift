@@ -44,12 +44,10 @@ package struct Restoration {
     ///   - parts: those that are there, in any order. The database of one of them goes on as the restored state.
     ///   - allowsMissing: also where parts are missing.
     ///   - scriptStretch: what the options of the cluster's nodes had.
-    ///   - faults: bugs, planted to prove that a checker finds them.
     /// - Throws: when the parts are no cut, or not a whole one and that was not asked for.
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], allowsMissing: Bool = false,
-        scriptStretch: Int = NodeOptions.usualScriptStretch,
-        faults: RestorationFaults = []
+        scriptStretch: Int = NodeOptions.usualScriptStretch
     ) throws(RestorationError) {
         let parts = parts.ordered { $0.part.run.node < $1.part.run.node }
         if parts.isEmpty { throw .noParts }
@@ -58,17 +56,13 @@ package struct Restoration {
         if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
         try Restoration.verify(manifest, parts)
         reach = Restoration.reach(parts, missing)
-        var (chosen, end) = Restoration.choose(parts, reach)
-        if faults.contains(.lowestCommit) {
-            for part in parts where part.state.commitIndex < end { (chosen, end) = (part, part.state.commitIndex) }
-        }
-        if faults.contains(.ignoreTail) { end = chosen.state.appliedIndex }
-        if faults.isEmpty { try Restoration.requireCommitted(parts, in: chosen.state, through: end) }
+        let (chosen, end) = Restoration.choose(parts, reach)
+        try Restoration.requireCommitted(parts, in: chosen.state, through: end)
         let entries = try Restoration.entries(of: chosen, through: end)
         machine = chosen.machine
         machine.awaitOrders(afterEach: scriptStretch)
         machine.apply(entries)
-        if !faults.contains(.keepRuns) { machine.forgetRuns() }
+        machine.forgetRuns()
         check(machine.appliedIndex == end, "a restored state is the one after the entry that was chosen")
         (source, entriesApplied) = (chosen.state.run.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
@@ -164,18 +158,6 @@ package struct Restoration {
         }
         return entries
     }
-}
-
-/// Bugs of a restoration, planted by tests; none in production.
-package struct RestorationFaults: OptionSet, Sendable {
-    package let rawValue: UInt8
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
-    /// The entries of the part are not applied.
-    package static let ignoreTail = RestorationFaults(rawValue: 1)
-    /// The part with the lowest commit index is taken.
-    package static let lowestCommit = RestorationFaults(rawValue: 2)
-    /// The old cluster's runs go on.
-    package static let keepRuns = RestorationFaults(rawValue: 4)
 }
 
 /// Why nothing is restored from a cut.

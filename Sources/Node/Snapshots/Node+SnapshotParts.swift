@@ -144,7 +144,7 @@ extension Node {
         isTurnWanted = true
         if job.publication == number {
             check(job.step == .written && job.record.isComplete, "a part that is durable is whole")
-            if options.stateFiles.faults.contains(.trustUnread) {
+            if isPlanted("trustUnread") {
                 partStored(job)
             } else {
                 job.readBack = group.readBack(job.writer)

@@ -139,7 +139,7 @@ extension Group {
             job.underWay.remove(at: position)
             if job.publication == number {
                 check(job.record.isComplete && job.writer.isFinished, "a state file that is durable is whole")
-                if node.options.stateFiles.faults.contains(.trustUnread) {
+                if isPlanted("trustUnread") {
                     stateFileWritten(job)
                 } else {
                     job.readBack = readBack(job.writer)
@@ -269,7 +269,7 @@ extension Group {
         let tail = node.room.standing == .enough ? node.options.stateFiles.tailBytes : 0
         var through = node.log.lastIndex(keeping: tail, of: id)
         // The older file, so that recovery can begin there if the newest is damaged. Where the log has no place left, the newest has to do.
-        let kept = node.options.stateFiles.faults.contains(.trimTooFar) || node.room.standing == .none ? 1 : 2
+        let kept = isPlanted("trimTooFar") || node.room.standing == .none ? 1 : 2
         through = min(
             through, files.files.count >= kept ? files.files[files.files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))

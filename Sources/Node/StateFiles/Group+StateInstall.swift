@@ -104,7 +104,7 @@ extension Group {
 
     /// Closes the connections whose commands were executed in what this node did not see.
     private func closeUnknown() {
-        if node.options.stateFiles.faults.contains(.keepUnknown) { return }
+        if isPlanted("keepUnknown") { return }
         guard let last = machine.lastApplied(of: node.id), last.incarnation == node.incarnation else { return }
         let blocked = node.clients.values.filter { ($0.isBlocked || $0.claimed != nil) && !node.stillWaits($0) }.map(
             \.id.rawValue)

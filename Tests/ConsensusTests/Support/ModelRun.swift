@@ -8,7 +8,8 @@ final class ModelRun {
     struct Plan {
         var members = 3
         var steps = 1200
-        var faults: RaftFaults = []
+        /// A mutant is active: only the checks across members run, and the cluster need not recover.
+        var hasMutant = false
         /// One entry a frame, and one leader after the other falls: where older terms stay uncommitted for long.
         var isStormy = false
         /// Members come and go; nil for half of the runs.
@@ -42,13 +43,13 @@ final class ModelRun {
         var generator = RandomGenerator(seed: seed)
         let ids = (1...plan.members).map { NodeID(UInt32($0)) }
         var configuration = Configuration(voters: ids)
-        if plan.faults.isEmpty, plan.changes != true, generator.chance(1, in: 6) {
+        if !plan.hasMutant, plan.changes != true, generator.chance(1, in: 6) {
             // Half-way between two sets of voters, with a learner.
             configuration = Configuration(
                 voters: Array(ids.prefix(plan.members - 1)), outgoing: Array(ids.dropFirst().prefix(plan.members - 1)),
                 learners: [NodeID(UInt32(plan.members + 1))])
         }
-        changes = plan.changes ?? (plan.faults.isEmpty && !configuration.isJoint && generator.chance(1, in: 2))
+        changes = plan.changes ?? (!plan.hasMutant && !configuration.isJoint && generator.chance(1, in: 2))
         let thrifty = generator.chance(1, in: 2)
         let window = Int(generator.next(below: 3)) + 1
         let frame = plan.isStormy ? 1 : [1, 6, 1 << 20][generator.index(below: 3)]
@@ -58,8 +59,8 @@ final class ModelRun {
             options.inFlightMax = window
             options.appendBytesMax = frame
             options.cacheBytesMax = cache
-            options.faults = plan.faults
         }
+        cluster.checksEachMember = !plan.hasMutant
         self.generator = generator
         drawWeights()
     }
@@ -74,7 +75,7 @@ final class ModelRun {
         weights = base.map { $0 * (1 + generator.next(below: 4)) / 2 }
         weights[Kind.deliver.rawValue] = 120
         weights[Kind.time.rawValue] = max(weights[Kind.time.rawValue], 15)
-        if !plan.faults.isEmpty || generator.chance(1, in: 3) { weights[Kind.compact.rawValue] = 0 }
+        if plan.hasMutant || generator.chance(1, in: 3) { weights[Kind.compact.rawValue] = 0 }
         if !changes { weights[Kind.change.rawValue] = 0 }
         if generator.chance(1, in: 3) { weights[Kind.lose.rawValue] = 0 }
         isHasty = plan.isStormy || generator.chance(1, in: 2)
@@ -93,7 +94,7 @@ final class ModelRun {
             if !cluster.violations.isEmpty { return cluster.violations }
         }
         cluster.checkLogMatching()
-        if plan.faults.isEmpty { heal() }
+        if !plan.hasMutant { heal() }
         return cluster.violations
     }
 

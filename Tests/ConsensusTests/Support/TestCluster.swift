@@ -29,6 +29,8 @@ final class TestMember {
 /// Members, their disks and the network between them; a script or a random walk decides what happens next. After each
 /// step all invariants are checked.
 final class TestCluster {
+    /// Whether each member's own invariants are checked, in addition to those across members.
+    var checksEachMember = true
     var members: [TestMember] = []
     /// In flight, in the order in which they were sent.
     var network: [Message] = []
@@ -332,7 +334,7 @@ final class TestCluster {
 
     private func inspect(_ member: TestMember) {
         guard let raft = member.raft, let memory = member.memory else { return }
-        if raft.options.faults.isEmpty {
+        if checksEachMember {
             report(RaftInvariants.violation(of: raft).map { "\(member.options.id): \($0)" })
             report(RaftInvariants.violation(from: memory, to: raft).map { "\(member.options.id): \($0)" })
         }

@@ -8,7 +8,6 @@ final class CutRun {
     struct Plan {
         var nodes = 3
         var steps = 500
-        var faults: SnapshotFaults = []
         /// Markers vanish from the middle of channels: no network does that, only a bug.
         var losesMarkers = false
         var crashes = true
@@ -27,7 +26,6 @@ final class CutRun {
         let recordings = generator.chance(1, in: 8) ? 1 : 8
         let memory = [64, 64, 64, 1, 3][generator.index(below: 5)]
         cluster = CutCluster(plan.nodes) { options in
-            options.faults = plan.faults
             options.holdMax = hold
             options.channelBytesMax = channelMax
             options.recordingsMax = recordings

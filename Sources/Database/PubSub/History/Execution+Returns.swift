@@ -214,7 +214,6 @@ extension Execution {
             let sequence = known.integer(at: 0, as: UInt64.self)
             removeRecord(.departure, departureKey(kind, topic, name))
             departureCount -= 1
-            if faults.contains(.skipAtReturn) { return nil }
             setCompleteSince(kind, topic, client, sequence)
             return MissedMessages(kind: kind, topic: topic.array, after: sequence)
         }

@@ -24,9 +24,6 @@ package struct CollectionLimits: Equatable, Sendable {
     /// `stream-node-max-entries`; 0 for no limit.
     package var streamNodeEntries = 100
 
-    /// Bugs that are planted; not part of the state.
-    package var faults: StructureFaults = []
-
     /// The largest node of several entries: no single copy of one is long.
     static let streamNodeBytesMax = 1 << 20
 
