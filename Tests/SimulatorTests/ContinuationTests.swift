@@ -39,7 +39,7 @@ import Testing
         options.disksRot = false
         let simulation = Simulation(options)
         #expect(simulation.run().violation == nil)
-        let id = try #require(simulation.lastSnapshot)
+        let id = try #require(simulation.finalSnapshot.id)
         var files: [String: [UInt8]] = [:]
         var parts: [SnapshotPartFile] = []
         for machine in simulation.machines {

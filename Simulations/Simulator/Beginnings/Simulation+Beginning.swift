@@ -22,9 +22,7 @@ extension Simulation {
         guard let beginning, node.machine.appliedTerm > beginning.entryTerm else { return }
         let reader = StateReader(node.machine)
         atOpening?(reader)
-        initialValues = keys.fit { reader.value(of: $0) }
-        inheritedDeadlines = node.machine.expiringKeyCount(0)
-        isOpening = false
+        initial.decide(keys.fit { reader.value(of: $0) }, hasExpiringKeys: node.machine.expiringKeyCount(0) != 0)
         note("the clients begin behind entry \(node.machine.appliedIndex)")
     }
 }

@@ -6,27 +6,20 @@ import Storage
 /// What a run's snapshots are good for: now and then a new cluster is restored from one, or runs on from it, and what the clients of both saw
 /// is judged as one history.
 extension Simulation {
-    /// Continuations of one run, at most.
-    private static let continuationsMax = 4
     /// The line of the trace behind one that has not failed.
     static let endOfContinuation = "that cluster has kept its promises"
 
     /// Takes note of a node's record: which commands were sent and answered before it.
     func noteRecord(_ id: SnapshotID, on machine: Machine) {
-        if machine.seen.isInScript || machine.node?.machine.isSuspended == true { cutsInScripts.append(id) }
-        let first = recordMarks[id]?.first ?? history.mark
-        recordMarks[id] = (first, history.mark)
+        let isInScript = machine.seen.isInScript || machine.node?.machine.isSuspended == true
+        continuations.noteRecord(id, at: history.mark, isInScript: isInScript)
     }
 
     /// A snapshot has ended: perhaps another cluster goes on from it.
     func continueFrom(_ manifest: SnapshotManifest) throws(Violation) {
-        let restoresEveryCut = options.planted?.isOfRestoring == true
-        let most = restoresEveryCut ? .max : Simulation.continuationsMax
-        guard options.continuesFromCuts, continuations < most, manifest.outcome != .aborted else { return }
-        guard continuationRandom.chance(1, in: restoresEveryCut ? 1 : 3), let parts = try partsOnDisks(manifest) else { return }
-        if !restoresEveryCut, manifest.missing.isEmpty, hasAllMembers(manifest), !cutsInScripts.contains(manifest.id),
-            continuationRandom.chance(1, in: 2)
-        {
+        guard options.continuesFromCuts, manifest.outcome != .aborted else { return }
+        guard continuations.drawWhetherToContinue(), let parts = try partsOnDisks(manifest) else { return }
+        if manifest.missing.isEmpty, hasAllMembers(manifest), continuations.drawWhetherToResume(manifest.id) {
             try runOn(manifest, parts)
         } else {
             try restore(manifest, parts)
@@ -62,12 +55,12 @@ extension Simulation {
         }
         note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.reach)")
         if restoration.reach == .minority { return }
-        continuations += 1
+        continuations.noteStarted()
         statistics.restored += 1
         let reader = StateReader(restoration.machine)
         try judgeCut(manifest, keyValues(reader), "restored through entry \(restoration.index)")
-        var beginningRandom = RandomGenerator(seed: continuationRandom.next())
-        let nodes = continuationRandom.choice(of: [1, 2, 3, 5])
+        var beginningRandom = RandomGenerator(seed: continuations.random.next())
+        let nodes = continuations.random.choice(of: [1, 2, 3, 5])
         let beginning = Beginning(restoration, nodes: nodes, random: &beginningRandom)
         let simulation = Simulation(continuation(nodes: nodes), from: beginning)
         try run(simulation, "was restored from snapshot \(manifest.id)")
@@ -76,7 +69,7 @@ extension Simulation {
     /// What the restored state holds must fit what the clients saw: what was answered before the cut is in it, what was sent behind it is not,
     /// of the rest some may be. A strict cut is a point in real time; of another one the beginning and the end are known.
     private func judgeCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
-        guard let marks = recordMarks[manifest.id] else { unreachable("a cut has records") }
+        guard let marks = continuations.marks(of: manifest.id) else { unreachable("a cut has records") }
         for key in 0..<keys.count {
             guard let value = values[key] else {
                 throw Violation(
@@ -85,7 +78,7 @@ extension Simulation {
             }
             let before = history.operations(
                 on: key, sentBefore: marks.last, answeredBefore: manifest.isStrict ? marks.last : marks.first)
-            let judge = KeyJudge(name: keys.name(key), use: keys.uses[key], initial: initialValues[key])
+            let judge = KeyJudge(name: keys.name(key), use: keys.uses[key], initial: initial.values[key])
             do throws(Violation) {
                 if try !judge.judge(before, final: value) { statistics.undecided += 1 }
             } catch {
@@ -99,7 +92,7 @@ extension Simulation {
     // MARK: clusters that run on
 
     private func runOn(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
-        var beginningRandom = RandomGenerator(seed: continuationRandom.next())
+        var beginningRandom = RandomGenerator(seed: continuations.random.next())
         let options = continuation(nodes: Int(parts.map(\.part.run.node.rawValue).max() ?? 1))
         let beginning: Beginning
         do throws(BeginningError) {
@@ -107,7 +100,7 @@ extension Simulation {
         } catch {
             throw Violation(.restoration, "nothing can run on from snapshot \(manifest.id): \(error)")
         }
-        continuations += 1
+        continuations.noteStarted()
         statistics.ranOn += 1
         let simulation = Simulation(options, from: beginning)
         var values: [KeyValue?]?
@@ -119,7 +112,7 @@ extension Simulation {
 
     /// A short run on other ground.
     private func continuation(nodes: Int) -> RunOptions {
-        var next = RunOptions(seed: continuationRandom.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
+        var next = RunOptions(seed: continuations.random.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
         next.registerCount = options.registerCount
         next.collections = options.collections
         // Its log has orders to scripts for stretches of this length.

@@ -14,7 +14,7 @@ extension Simulation {
         switch form {
         case .commands: history.commandsJSON { keys.name($0) }
         // Who wrote what a run begins with is no part of its history.
-        case .listAppend: history.listAppendJSON { keys.uses[$0] == .ledger && initialValues[$0] == .absent }
+        case .listAppend: history.listAppendJSON { keys.uses[$0] == .ledger && initial.values[$0] == .absent }
         }
     }
 }

@@ -114,7 +114,7 @@ extension Simulation {
 
     /// Whether what happens at a machine from this moment on is held to `RunOptions.promptness`: not at the start, nor where the disk is slow.
     private func isTimed(_ machine: Machine, since: Instant) -> Bool {
-        since > machine.slowUntil + .milliseconds(200) && commitTimes.first.map { since > $0.at + .milliseconds(1_000) } ?? false
+        since > machine.slowUntil + .milliseconds(200) && commitTimes.first.map { since > $0 + .milliseconds(1_000) } ?? false
     }
 
     /// One disk after the other is slow, so that it is also the one that the leader counts on.
@@ -143,12 +143,12 @@ extension Simulation {
     func judgeNews(at machine: Machine, _ node: Node) throws(Violation) {
         guard let bound = options.promptness, node.machine.appliedIndex > machine.seen.appliedIndex,
             machine.effects.clientOutput.contains(where: { machine.connections[Int($0.rawValue) - 1].use != .any }),
-            let commit = commitTimes.first(where: { $0.index >= node.machine.appliedIndex }), isTimed(machine, since: commit.at),
-            time - commit.at > bound
+            let committedAt = commitTimes.time(of: node.machine.appliedIndex), isTimed(machine, since: committedAt),
+            time - committedAt > bound
         else { return }
         throw Violation(
             .latency,
-            "node \(machine.id) tells its clients of entry \(commit.index), which is committed since \(seconds(commit.at))")
+            "node \(machine.id) tells its clients of an entry that was committed at \(seconds(committedAt))")
     }
 
     // MARK: at rest

@@ -19,7 +19,7 @@ extension Simulation {
             scheduleRestart(machine, after: Nanoseconds(0))
             return try beginCalm(needing: machine)
         }
-        if calmLurks, isHalfDone(raft) { try beginCalm(among: raft.configuration) }
+        if armed.isArmed(.halfDoneChange), isHalfDone(raft) { try beginCalm(among: raft.configuration) }
     }
 
     /// Draws whether this is the moment: a leader sends a state file, or a follower has a change that another voter lacks.
@@ -39,7 +39,7 @@ extension Simulation {
     ///   - configuration: whose voters are counted; by default the committed one.
     ///   - needed: it stays, and the oldest of the others go.
     func beginCalm(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
-        calmLurks = false
+        armed.disarm(.halfDoneChange)
         let voters = machines.filter { (configuration ?? membership.configuration).voters.contains($0.id) }
         guard voters.count >= 3, beginning == nil, voters.allSatisfy({ $0.hasLog && !$0.hasForgotten && !$0.isSpoiled })
         else { return }
@@ -53,7 +53,8 @@ extension Simulation {
         let absent = Array(order.prefix((voters.count - 1) / 2))
         for index in absent { try crash(machines[index], mode: .any, losesPower: true) }
         calm = Calm(absent: absent, since: time)
-        (crashesAtNextReply, networkSlowness) = (0, 1)
+        armed.disarm(.reply)
+        networkSlowness = 1
         healPartition()
         for machine in machines {
             recoverDisk(machine)

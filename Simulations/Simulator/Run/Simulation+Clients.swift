@@ -44,7 +44,7 @@ extension Simulation {
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
         guard client.epoch == epoch, !client.isConnecting else { return }
-        if isOpening { return schedule(client, after: .milliseconds(5)) }
+        if initial.isUndecided { return schedule(client, after: .milliseconds(5)) }
         guard let link = client.link else {
             if case .operator = client.role { return }
             if client.isRetired { return }
@@ -309,12 +309,11 @@ extension Simulation {
     }
 
     private func sendTransfer(_ client: Client, _ buffer: ByteBuffer) {
-        if !change.isEmpty {
-            send(change, .any, client, buffer)
-            change = []
+        if let command = operatorPlan.takeMemberCommand() {
+            send(command, .any, client, buffer)
             return
         }
-        if let heir = heirs.popLast() {
+        if let heir = operatorPlan.takeTarget() {
             send(["KV.TRANSFER-LEADER", "\(heir)"], .any, client, buffer)
         } else if client.random.chance(1, in: 2) {
             send(["KV.TRANSFER-LEADER"], .any, client, buffer)

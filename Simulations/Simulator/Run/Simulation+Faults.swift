@@ -19,8 +19,8 @@ extension Simulation {
         queue.schedule(.fault, at: time + faultRandom.exponential(mean: options.faultInterval))
         // A plot needs quiet to come off.
         if !maySpring { return }
-        if options.lurksOneIn > 0, !isLurking, faultRandom.chance(1, in: options.lurksOneIn) {
-            isLurking = true
+        if options.lurksOneIn > 0, !armed.isArmed(.logLine), faultRandom.chance(1, in: options.lurksOneIn) {
+            armed.arm(.logLine)
             return
         }
         try strikeDrawn()
@@ -73,17 +73,17 @@ extension Simulation {
         case .changeMembers: changeMembers()
         case .corruptReplica: corruptReplica()
         case .stallDisk: stall([faultRandom.choice(of: machines)])
-        case .resetAtRead: readsUntilReset = 1 + faultRandom.index(below: 4)
+        case .resetAtRead: armed.armReset(afterLogReads: 1 + faultRandom.index(below: 4))
         case .stallAllDisks: stall(machines)
         case .slowLink, .cutLink: disturbLink(kind)
         case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
         case .strandLeader:
-            if options.changesMembers { strandsAtChange = true } else if let machine = leader() { strand(machine) }
+            if options.changesMembers { armed.arm(.uncommittedChange) } else if let machine = leader() { strand(machine) }
         case .exileLeader: exileLeader()
         case .strandCandidate:
-            strandsCandidate = true
+            armed.arm(.candidacy)
             askForTransfer()
-        case .bareMajority: if faultRandom.chance(2, in: 3) { calmLurks = true } else { try beginCalm() }
+        case .bareMajority: if faultRandom.chance(2, in: 3) { armed.arm(.halfDoneChange) } else { try beginCalm() }
         case .tearWrite: faultRandom.choice(of: machines).trap = .longWrite
         case .transferLeadership: askForTransfer()
         case .relayLeadership: relayLeadership()
@@ -126,7 +126,7 @@ extension Simulation {
         case .crashAll:
             let mode = faultRandom.chance(1, in: 2) ? SimulatedDisk.CrashMode.any : .lost
             for machine in machines where machine.isUp { try strike(machine, mode: mode, losesPower: true) }
-        case .crashAfterReply: crashesAtNextReply = 1
+        case .crashAfterReply: armed.arm(.reply)
         case .huntLeaders:
             let span = Nanoseconds(faultSpan().rawValue * 4 + 500_000_000)
             let grace = Nanoseconds(options.delay.upperBound.rawValue * faultRandom.choice(of: [1, 3, 10, 50]))
@@ -164,7 +164,7 @@ extension Simulation {
 
     /// A reply has just reached a client: everybody who may know of its command loses power now.
     func strikeAtReply() throws(Violation) {
-        crashesAtNextReply -= 1
+        armed.disarm(.reply)
         let isAll = faultRandom.chance(2, in: 3)
         for machine in machines where machine.isUp && (isAll || faultRandom.chance(2, in: 3)) {
             try strike(machine, mode: .lost, losesPower: true)
@@ -175,8 +175,7 @@ extension Simulation {
     func noticeLeader(_ machine: Machine) {
         statistics.elections += 1
         rushChange(at: machine)
-        if transfersLeft > 0, maySpring {
-            transfersLeft -= 1
+        if maySpring, operatorPlan.takeTransfer() {
             askForTransfer(atOnce: true)
         }
         guard phase == .safety, let hunt else { return }
@@ -192,7 +191,7 @@ extension Simulation {
     func strikeAtMoment(_ machine: Machine) throws(Violation) {
         guard let hunt, hunt.isolates, machine === leader() else { return try strike(machine) }
         separate([machine.index])
-        queue.schedule(.heal(partition: partition), at: time + Nanoseconds(faultSpan().rawValue * 2))
+        queue.schedule(.heal(partition: partition.generation), at: time + Nanoseconds(faultSpan().rawValue * 2))
     }
 
     /// A restart loop: the node goes down again soon after its start.
@@ -257,9 +256,8 @@ extension Simulation {
             }
         }
         plot = nil
-        partition += 1
-        blocked = fresh
-        queue.schedule(.heal(partition: partition), at: time + Nanoseconds(faultSpan().rawValue * 2))
+        partition.replace(with: fresh)
+        queue.schedule(.heal(partition: partition.generation), at: time + Nanoseconds(faultSpan().rawValue * 2))
         breakSomeBlocked()
         rescheduleArrivals()
     }
@@ -273,20 +271,13 @@ extension Simulation {
 
     func healPartition() {
         note("the partition heals")
-        partition += 1
-        for row in blocked.indices { for column in blocked.indices { blocked[row][column] = false } }
+        partition.heal()
         rescheduleArrivals()
     }
 
     /// What a partition held back, now or before, is on its way.
     func rescheduleArrivals() {
-        if blocked.contains(where: { $0.contains(true) }) {
-            note(
-                "blocked: "
-                    + blocked.indices.flatMap { from in
-                        blocked.indices.filter { blocked[from][$0] }.map { "\(from + 1)→\($0 + 1)" }
-                    }.joined(separator: " "))
-        }
+        if partition.isActive { note("blocked: \(partition.text)") }
         for case let link? in links {
             for side in 0...1 where !link.pipes[side].isScheduled && !isBlocked(link, side: side) {
                 let retry = link.pipes[side].nextDue.map { Simulation.nextRetry(after: $0, notBefore: time) } ?? time

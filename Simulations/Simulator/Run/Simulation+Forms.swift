@@ -9,10 +9,7 @@ import Storage
 extension Simulation {
     /// Reads one in so many of the state files that a node has just written.
     func noticeStateFile(_ machine: Machine, _ node: Node) throws(Violation) {
-        let written = node.stateFilesWritten
-        if written == stateFilesSeen[machine.index] { return }
-        stateFilesSeen[machine.index] = written
-        if written % (options.changesMembers ? 2 : 8) == 1 { try readStateFile(of: machine) }
+        if fileSampler.samplesStateFile(of: machine.index, written: node.stateFilesWritten) { try readStateFile(of: machine) }
     }
 
     /// Reads a node's newest state file from its disk, as its next start would: it must be whole, and the state after its entry.

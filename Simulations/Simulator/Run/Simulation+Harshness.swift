@@ -53,14 +53,12 @@ extension Simulation {
         let to = (from + 1 + faultRandom.index(below: machines.count - 1)) % machines.count
         let until = time + Nanoseconds(faultSpan().rawValue * 2)
         if kind == .slowLink {
-            machines[from].slowLink = (to, drawLateness(), min(until, endOfSafety))
+            machines[from].slowLink = (to, drawLateness(), min(until, phases.endOfSafety))
             return
         }
         // What is cut already stays so: links break one by one.
-        blocked[from][to] = true
-        if faultRandom.chance(1, in: 2) { blocked[to][from] = true }
-        partition += 1
-        queue.schedule(.heal(partition: partition), at: until)
+        partition.cut(from: from, to: to, bothWays: faultRandom.chance(1, in: 2))
+        queue.schedule(.heal(partition: partition.generation), at: until)
         breakSomeBlocked()
         rescheduleArrivals()
     }
@@ -84,11 +82,10 @@ extension Simulation {
 
     /// Only a leader reads for others, and only while one of them is behind its cache.
     func noticeRead(_ machine: Machine) {
-        guard readsUntilReset > 0, maySpring, let raft = machine.node?.raft,
+        guard armed.resetsAtLogRead, maySpring, let raft = machine.node?.raft,
             raft.peers.contains(where: { $0.recentActive && $0.nextIndex < raft.firstCachedIndex })
         else { return }
-        readsUntilReset -= 1
-        if readsUntilReset > 0 { return }
+        if !armed.countLogRead() { return }
         for link in machine.peerLinks where !link.isOver && faultRandom.chance(2, in: 3) {
             queue.schedule(.reset(link: link.number), at: time + delay(of: link))
         }
@@ -96,17 +93,17 @@ extension Simulation {
 
     /// Cuts a node off for longer than an election takes, and has one of its clients send a burst of writes.
     func strand(_ machine: Machine) {
-        (strandsAtChange, strandsCandidate) = (false, false)
+        armed.disarm(.uncommittedChange, .candidacy)
         separate([machine.index])
         if options.changesMembers, faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
             // Who has no vote is no help to it.
             for other in machines where !voters.contains(other.id) {
-                (blocked[machine.index][other.index], blocked[other.index][machine.index]) = (false, false)
+                partition.reconnect(machine.index, other.index)
             }
             rescheduleArrivals()
         }
         let end = time + options.raft.electionTimeoutMax + Nanoseconds(faultSpan().rawValue * 2)
-        queue.schedule(.heal(partition: partition), at: end)
+        queue.schedule(.heal(partition: partition.generation), at: end)
         if exile == nil, faultRandom.chance(1, in: 4) {
             // It still writes what it took alone when it hears of the others again.
             machine.disk.stall = .milliseconds(3_000)
@@ -123,14 +120,14 @@ extension Simulation {
     func relayLeadership() {
         var others = machines.filter { $0.isUp && $0 !== leader() }
         faultRandom.permute(&others)
-        (transfersLeft, heirs) = (1 + faultRandom.index(below: 5), [])
+        operatorPlan.plan(transfers: 1 + faultRandom.index(below: 5))
         if let leader = leader(), others.count >= 2, faultRandom.chance(2, in: 3) {
-            (transfersLeft, heirs) = (1, [leader.id, others[0].id])
+            operatorPlan.plan(transfers: 1, targets: [leader.id, others[0].id])
             let lag = faultRandom.duration(in: .milliseconds(5)...options.raft.electionTimeoutMin)
             if faultRandom.chance(1, in: 2) {
                 others[1].pausedUntil = max(others[1].pausedUntil, time + lag)
             } else {
-                others[1].slowLink = (leader.index, lag, min(time + lag, endOfSafety))
+                others[1].slowLink = (leader.index, lag, min(time + lag, phases.endOfSafety))
             }
         }
         askForTransfer()
@@ -156,8 +153,8 @@ extension Simulation {
 
     /// A node tells its operator of something: a fault that lurks may take that for its moment.
     func noticeNews() {
-        guard isLurking, faultRandom.chance(1, in: 3) else { return }
-        isLurking = false
+        guard armed.isArmed(.logLine), faultRandom.chance(1, in: 3) else { return }
+        armed.disarm(.logLine)
         ambush()
     }
 

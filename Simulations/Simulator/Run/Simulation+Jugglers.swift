@@ -44,7 +44,7 @@ extension Simulation {
             send("EVAL \(Simulation.pushScript) 2 \(tag) \(queue) \(client.nextToken())", .any)
         case 3...4:
             // Mostly the first that nobody has an answer to.
-            let number = max(0, popped.count - (client.random.chance(1, in: 4) ? 1 : 0))
+            let number = max(0, oncePops.nextID - (client.random.chance(1, in: 4) ? 1 : 0))
             send("KV.ONCE \(queue).\(number) BLPOP \(queue) 0.1", .juggling(.pop(number)))
         case 5...6:
             send("BLPOP \(queue) 0.05", .any)
@@ -70,11 +70,7 @@ extension Simulation {
         if isRefusal(reply) { return hangUp(client) }
         if reply.isError { throw Violation(.reply, "\(step) of client \(client.index) is answered with \(reply)") }
         switch step {
-        case .pop(popped.count):
-            if reply != .null, popped.contains(reply) { throw Violation(.exactlyOnce, "\(reply) is popped under two ids") }
-            popped.append(reply)
-        case .pop(let number):
-            if reply != popped[number] { throw Violation(.exactlyOnce, "one id of KV.ONCE gets \(popped[number]) and \(reply)") }
+        case .pop(let number): try oncePops.note(reply, for: number)
         case .audit:
             guard case .array(let parts) = reply, case .array(let elements) = parts.last else {
                 throw Violation(.transaction, "a transaction that watches nothing is answered with \(reply)")

@@ -76,7 +76,7 @@ extension Simulation {
         guard mayForget(machines[others[0]]) else { return }
         if machines[others[0]].copy == nil { machines[others[0]].copyDisk() }
         hunt = nil
-        crashesAtNextReply = 0
+        armed.disarm(.reply)
         let until = time + Nanoseconds(options.raft.electionTimeoutMax.rawValue * 6)
         plot = .forgottenCopy(Plot.ForgottenCopy(until: until, leader: leader.index, without: others[1], victim: others[0]))
         separate([others[1]])
@@ -108,7 +108,7 @@ extension Simulation {
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
     func plotLoss(_ kind: FaultKind) throws(Violation) {
         guard machines.allSatisfy(\.isUp), let leader = leader(), leader.node?.raft.canServe == true,
-            !blocked.contains(where: { $0.contains(true) }), !isAnybodyLate
+            !partition.isActive, !isAnybodyLate
         else { return }
         let victim = faultRandom.choice(of: machines.filter { $0 !== leader })
         // Everybody has heard of the victim's present run, and whoever leads knows what it acknowledged.
@@ -116,7 +116,7 @@ extension Simulation {
             machines.allSatisfy({ $0 === victim || $0.node?.knowsRun(of: victim.id) == true })
         else { return }
         hunt = nil
-        crashesAtNextReply = 0
+        armed.disarm(.reply)
         if kind == .olderDisk {
             guard let copy = victim.copy else {
                 victim.copyDisk()

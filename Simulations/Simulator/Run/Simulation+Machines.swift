@@ -241,7 +241,7 @@ extension Simulation {
         try observe(machine)
         if !machine.inbox.isEmpty { requestTurn(machine, at: time) }
         scheduleWake(machine)
-        if maySpring, calmLurks || exile != nil, machine.isUp { try calmIfDue(node.raft) }
+        if maySpring, armed.isArmed(.halfDoneChange) || exile != nil, machine.isUp { try calmIfDue(node.raft) }
     }
 
     /// What came from different sockets and the disk while the node was busy, it hears of in any order; what came from one, in its own.

@@ -27,12 +27,12 @@ extension Simulation {
         // During an exile the members are replaced.
         let old = members.filter { exile?.known.contains($0) ?? false }
         if isRoom && (members.count == 1 || old == members || faultRandom.chance(1, in: 2)) {
-            change = [
+            operatorPlan.plan(memberCommand: [
                 "KV.MEMBER", "ADD",
                 "machine\(max(membership.configuration.newestID.rawValue, UInt32(options.nodeCount)) + 1):7100",
-            ]
+            ])
         } else {
-            change = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: old.isEmpty ? members : old))"]
+            operatorPlan.plan(memberCommand: ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: old.isEmpty ? members : old))"])
         }
         connect(client, to: (leader() ?? machines.first(where: \.isUp))?.index)
     }
@@ -74,8 +74,7 @@ extension Simulation {
             let joined = buildMachine(machines.count, identity: nil)
             joined.firstMembers = certain.members.filter { $0.rawValue <= joined.id.rawValue }
             if !joined.firstMembers.contains(joined.id) { joined.isGone = true }
-            for row in blocked.indices { blocked[row].append(false) }
-            blocked.append([Bool](repeating: false, count: machines.count))
+            partition.addMachine()
             if !joined.isGone { scheduleRestart(joined, after: faultRandom.exponential(mean: .milliseconds(50))) }
         }
     }

@@ -78,7 +78,7 @@ extension Simulation {
     /// Whether a partition keeps what `side` sends from arriving.
     func isBlocked(_ link: Link, side: Int) -> Bool {
         guard let from = link.machines[side], let to = link.machines[1 - side] else { return false }
-        return blocked[from][to]
+        return partition.blocks(from: from, to: to)
     }
 
     // MARK: arriving
@@ -156,7 +156,7 @@ extension Simulation {
     func dial(from machine: Machine, to peer: NodeID) {
         guard machine.addressed.contains(peer) else { return post(.peerDialFailed(to: peer, reason: "no address"), to: machine) }
         guard let target = machines.firstIndex(where: { $0.id == peer }), target != machine.index else { return }
-        let isBlocked = blocked[machine.index][target] || blocked[target][machine.index]
+        let isBlocked = partition.blocksEitherWay(machine.index, target)
         let span = networkRandom.duration(in: options.delay).rawValue * 2 * networkSlowness
         let wait = isBlocked ? Nanoseconds(span + 100_000_000 + networkRandom.next(below: 400_000_000)) : Nanoseconds(span)
         queue.schedule(.dialled(from: machine.index, run: machine.run, to: target), at: time + wait)
@@ -164,7 +164,7 @@ extension Simulation {
 
     func dialled(from machine: Machine, run: UInt64, to target: Machine) {
         guard machine.run == run, machine.isUp else { return }
-        if blocked[machine.index][target.index] || blocked[target.index][machine.index] {
+        if partition.blocksEitherWay(machine.index, target.index) {
             return post(.peerDialFailed(to: target.id, reason: "no answer"), to: machine)
         }
         guard target.isUp, !faultRandom.chance(1, in: 200) else {

@@ -59,9 +59,7 @@ extension Simulation {
                 }
             }
             machine.seen.commitIndex = raft.commitIndex
-            if options.promptness != nil, commitTimes.last?.index != committed.lastIndex {
-                commitTimes.append((time, committed.lastIndex))
-            }
+            if options.promptness != nil { commitTimes.note(committedThrough: committed.lastIndex, at: time) }
             try observeMembers(machine, raft)
         }
         if options.planted == nil { try judgeAlarms(machine, node) }
@@ -71,13 +69,15 @@ extension Simulation {
             if options.planted == nil { try compareDerivedState(machine, node) }
             if options.changesMembers { membership.applied[raft.appliedIndex] = raft.configuration(at: raft.appliedIndex) }
             try observeTime(machine, node)
-            if isOpening { try openIfDecided(node) }
+            if initial.isUndecided { try openIfDecided(node) }
             try observeWaiting(machine, node)
         }
         noteRemembered(machine, node, isReturning: raft.isReturning)
         try noticeStateFile(machine, node)
-        if strandsAtChange, maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) { strand(machine) }
-        if strandsCandidate, maySpring, raft.role == .candidate { strand(machine) }
+        if armed.isArmed(.uncommittedChange), maySpring, leads, raft.configuration != raft.configuration(at: raft.commitIndex) {
+            strand(machine)
+        }
+        if armed.isArmed(.candidacy), maySpring, raft.role == .candidate { strand(machine) }
         if plot != nil { try advancePlot(machine) }
     }
 

@@ -2,21 +2,6 @@ import Base
 import Consensus
 import Node
 
-/// What a run goes through.
-enum Phase: Equatable {
-    /// Anything may fail.
-    case safety
-    /// Everything has healed; clients go on, and every one must get answers.
-    case answering
-    /// Clients send nothing more; what they sent is answered, and keys with a time to live run out.
-    case silent
-    /// Every node is asked for all keys.
-    case auditing
-    /// Nothing comes any more: the nodes reach the same state.
-    case settling
-    case over
-}
-
 /// From the safety phase to the end.
 extension Simulation {
     private static let lookEvery = Nanoseconds.milliseconds(20)
@@ -31,7 +16,7 @@ extension Simulation {
         case .answering:
             if clients.allSatisfy(\.isRetired) { enter(.silent) }
             // A client that insists on an answer may have come to a removed node that nobody is left to tell.
-            if time > progressedAt + Nanoseconds(options.stallBound.rawValue / 2) { try endStrays() }
+            if phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) { try endStrays() }
             try lookForForgotten()
         case .silent:
             try endStrays()
@@ -44,7 +29,7 @@ extension Simulation {
                 enter(.auditing)
             }
         case .auditing: if clients.allSatisfy(\.isRetired) { enter(.settling) }
-        case .settling: if try isSettled() { phase = .over }
+        case .settling: if try isSettled() { phases.enter(.over, at: time) }
         case .over: break
         }
         if phase == .over { return }
@@ -54,9 +39,7 @@ extension Simulation {
 
     private func enter(_ next: Phase) {
         note("phase: \(next)")
-        phase = next
-        phaseBegan = time
-        progressedAt = time
+        phases.enter(next, at: time)
     }
 
     /// Wall clocks agree from the healing on; they were apart before.
@@ -66,12 +49,10 @@ extension Simulation {
     private func heal() throws(Violation) {
         hunt = nil
         plot = nil
-        crashesAtNextReply = 0
+        armed.disarm(.reply)
         networkSlowness = 1
         healPartition()
-        if options.planted == .deafNode, machines.count > 1 {
-            for other in 0..<machines.count - 1 { blocked[other][machines.count - 1] = true }
-        }
+        if options.planted == .deafNode, machines.count > 1 { partition.blockInput(of: machines.count - 1) }
         // Whoever sets the clocks right sets them to the latest that any showed: time in the log does not go back, and would
         // stand still until then.
         let latest = max(latestWallOffset, machines.map(\.clock.wallOffset).max() ?? 0)
@@ -100,11 +81,8 @@ extension Simulation {
     /// and disks slow, so the bound is on the time without any progress.
     private var isStuck: Bool {
         let applied = machines.reduce(UInt64(history.answered)) { $0 + $1.seen.appliedIndex.rawValue }
-        if applied != progress {
-            progress = applied
-            progressedAt = time
-        }
-        return time > progressedAt + options.stallBound || time > phaseBegan + options.phaseBound
+        phases.note(progress: applied, at: time)
+        return phases.hasStalled(for: options.stallBound, at: time) || phases.hasLasted(options.phaseBound, at: time)
     }
 
     /// All nodes have applied the same log.
@@ -117,7 +95,7 @@ extension Simulation {
             let other = node.raft
             if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
             // A key that was set by a command of unknown outcome may have begun its time late; but it must end by itself.
-            if inheritedDeadlines == 0, node.machine.expiringKeyCount(0) != 0 {
+            if !initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
                 unsettled = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a time to live"
                 return false
             }
@@ -153,7 +131,7 @@ extension Simulation {
             let node = client.link?.machines[1].map { "node \(machines[$0].id)" } ?? "no node"
             return "client \(client.index) at \(node) waits for \(client.waiting.count) replies since \(seconds(client.sentAt))"
         }
-        let reasons = (isOpening ? ["no entry of a new term is applied"] : waiting) + states
+        let reasons = (initial.isUndecided ? ["no entry of a new term is applied"] : waiting) + states
         return Violation(.liveness, "\(phase) does not end: " + reasons.joined(separator: "; "))
     }
 
@@ -166,7 +144,7 @@ extension Simulation {
             let operations = history.operations(on: key)
             let unknown = operations.count { $0.outcome == .unknown && !$0.command.isRead }
             note("key \(key): \(operations.count) operations, \(unknown) writes of unknown outcome")
-            let judge = KeyJudge(name: keys.name(key), use: keys.uses[key], initial: initialValues[key])
+            let judge = KeyJudge(name: keys.name(key), use: keys.uses[key], initial: initial.values[key])
             if try !judge.judge(operations) {
                 note("key \(key): undecided")
                 statistics.undecided += 1

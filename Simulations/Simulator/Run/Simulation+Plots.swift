@@ -168,8 +168,7 @@ extension Simulation {
                 fresh[other][one] = true
             }
         }
-        partition += 1
-        blocked = fresh
+        partition.replace(with: fresh)
         for one in alone { cutOff(one) }
         rescheduleArrivals()
     }
@@ -196,7 +195,7 @@ extension Simulation {
         machine.startsSoon = true
         queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
         self.plot = plot.crashesLeft == 0 ? nil : .doubleVote(plot)
-        if plot.crashesLeft == 0 { queue.schedule(.heal(partition: partition), at: time + .milliseconds(300)) }
+        if plot.crashesLeft == 0 { queue.schedule(.heal(partition: partition.generation), at: time + .milliseconds(300)) }
     }
 
     /// Two halves that do not hear each other, and one machine between them that hears both.
@@ -208,8 +207,7 @@ extension Simulation {
         for (position, one) in others.enumerated() {
             for (otherPosition, other) in others.enumerated() where position % 2 != otherPosition % 2 { fresh[one][other] = true }
         }
-        partition += 1
-        blocked = fresh
+        partition.replace(with: fresh)
         rescheduleArrivals()
     }
 }

@@ -171,7 +171,7 @@ extension Simulation {
         }
         history.end(number, .reply(seen), at: time)
         note("client \(client.index): \(history.operations[number])")
-        if crashesAtNextReply > 0, phase == .safety { try strikeAtReply() }
+        if armed.isArmed(.reply), phase == .safety { try strikeAtReply() }
     }
 
     /// All that the client sent is answered.

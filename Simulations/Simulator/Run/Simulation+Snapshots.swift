@@ -51,8 +51,7 @@ extension Simulation {
 
     /// Reads a part back from the disk, now and then: it must be whole, and what its node said of it.
     private func readPartBack(_ id: SnapshotID, _ machine: Machine) throws(Violation) {
-        partsStored += 1
-        if partsStored % 8 != 1 { return }
+        if !fileSampler.samplesPart() { return }
         let part: SnapshotPart
         do throws(StorageError) {
             part = try readPart(id, of: machine).part
@@ -114,9 +113,7 @@ extension Simulation {
     /// Asks for the last snapshot, when nothing fails any more: it must be complete.
     func askForLastSnapshot() {
         guard options.takesSnapshots else { return }
-        lastSnapshot = nil
-        lastSnapshots += 1
-        lastSnapshotAt = time
+        finalSnapshot.noteRequest(at: time)
         connect(addClient(.lastSnapshot, isPatient: true))
     }
 
@@ -125,7 +122,7 @@ extension Simulation {
         case .bulk(let text):
             guard let id = UInt64(String(decoding: text, as: UTF8.self)) else { break }
             statistics.snapshots += 1
-            if case .lastSnapshot = client.role { lastSnapshot = SnapshotID(id) }
+            if case .lastSnapshot = client.role { finalSnapshot.noteAccepted(SnapshotID(id)) }
             return
         case .error where reply.isError("ERR 8 snapshots are open already"): return
         // A script waits for its next order for as long as there is no majority.
@@ -141,17 +138,17 @@ extension Simulation {
     func snapshotsAreOver() throws(Violation) -> Bool {
         guard options.takesSnapshots else { return true }
         for machine in machines { if let node = machine.node, !node.openSnapshots.isEmpty { return false } }
-        guard let lastSnapshot else {
+        guard let lastSnapshot = finalSnapshot.id else {
             // Too many were open when it was asked for.
-            if time >= lastSnapshotAt + .milliseconds(1_500) { askForLastSnapshot() }
+            if finalSnapshot.isRetryDue(at: time) { askForLastSnapshot() }
             return false
         }
         guard let outcome = cuts.outcomes[lastSnapshot] else { return false }
         let expected = machines.allSatisfy { $0.isUp || $0.isGone } ? SnapshotOutcome.complete : .partial
         if outcome == expected { return true }
         // A node that was back only just has not met all others, and a state file on its way may be more than a channel's limit.
-        if lastSnapshots < 4 {
-            if time >= lastSnapshotAt + .milliseconds(1_500) { askForLastSnapshot() }
+        if finalSnapshot.hasAttemptsLeft {
+            if finalSnapshot.isRetryDue(at: time) { askForLastSnapshot() }
             return false
         }
         throw Violation(

@@ -28,14 +28,10 @@ package final class Simulation {
     var machines: [Machine] = []
     var machineRandom = RandomGenerator(seed: 0)
     var membership: Membership
-    /// What an operator is about to ask for.
-    var change: [String] = []
+    var operatorPlan = OperatorPlan()
     var links: [Link?] = []
     var networkRandom: RandomGenerator
-    /// Whether what row sends does not reach column.
-    var blocked: [[Bool]]
-    /// Number of the present partition.
-    var partition: UInt64 = 0
+    var partition: Partition
     /// Multiplies delays between nodes.
     var networkSlowness: UInt64 = 1
 
@@ -52,47 +48,27 @@ package final class Simulation {
     var channels: ListeningRecord?
     /// The users that were made, in runs with guests.
     var passes: [Pass] = []
-    /// What jugglers have got under each id of KV.ONCE.
-    var popped: [Reply] = []
+    var oncePops = OncePops()
     var keys: KeySpace
     var connectionCount = 0
 
     // What came before the run, if anything did.
     let beginning: Beginning?
-    /// What is left of it is not decided yet: the clients wait.
-    var isOpening: Bool
+    var initial: InitialState
     /// Who looks at the state when that is decided.
     var atOpening: ((StateReader) -> Void)?
-    /// What each key holds when the clients begin.
-    var initialValues: [KeyValue]
-    /// Keys with a deadline that the run begins with; nobody knows how long they live.
-    var inheritedDeadlines = 0
 
     // Clusters that go on from this run's snapshots (`Simulation+Continuations`).
-    var continuationRandom: RandomGenerator
-    var continuations = 0
-    /// A part of these has the end of a script whose orders may be in no log of the cut: they can be restored, but not run on from.
-    var cutsInScripts: [SnapshotID] = []
-    var recordMarks: [SnapshotID: (first: UInt64, last: UInt64)] = [:]
+    var continuations: ContinuationPlanner
 
     // Faults.
     var faultRandom: RandomGenerator
     var hunt: Hunt?
     var plot: Plot?
-    var crashesAtNextReply = 0
-    var readsUntilReset = 0
-    var transfersLeft = 0
-    var strandsAtChange = false
-    var strandsCandidate = false
-    /// To whom leadership is to be handed, from the end.
-    var heirs: [NodeID] = []
+    var armed = ArmedFaults()
     /// Who stays down, and the members that it knows: until it is a majority with newer ones, or for three seconds.
     var exile: (machine: Machine, known: [NodeID])?
-    /// A calm waits for a moment in which something is half done.
-    var calmLurks = false
     var calm: Calm?
-    /// A fault waits for its moment (`RunOptions.lurksOneIn`).
-    var isLurking = false
     /// The furthest ahead that any wall clock ever was, in microseconds.
     var latestWallOffset: Int64 = 0
     var sabotageState = SabotageState()
@@ -101,31 +77,20 @@ package final class Simulation {
     var elections = ElectionSafety()
     var committed = CommittedLog()
     var contents = CommittedContents()
-    /// When the log was committed how far, in runs that are timed.
-    var commitTimes: [(at: Instant, index: LogIndex)] = []
+    var commitTimes = CommitTimes()
     /// Commands that have asked for a state file.
     var savesAsked = 0
     var digests = StateDigests()
     var divergence: DivergenceRecord = DivergenceRecord()
     var cuts: CutOracle
-    var partsStored = 0
-    /// State files that each node had written when it was looked at last.
-    var stateFilesSeen: [UInt64]
-    /// The snapshot that was taken when nothing failed any more.
-    var lastSnapshot: SnapshotID?
-    /// How many were taken then, and when the last one was asked for.
-    var lastSnapshots = 0
-    var lastSnapshotAt = Instant(nanoseconds: 0)
+    var fileSampler: FileSampler
+    var finalSnapshot = FinalSnapshot()
 
     // Phases.
-    var phase = Phase.safety
-    var phaseBegan = Instant(nanoseconds: 0)
+    var phases: PhaseTracker
+    var phase: Phase { phases.current }
     /// Why the run was not settled when that was looked at last, where it is not plain from the logs.
     var unsettled = ""
-    /// Answers given and entries applied, and when that grew last.
-    var progress: UInt64 = 0
-    var progressedAt = Instant(nanoseconds: 0)
-    var endOfSafety: Instant
 
     /// Sets up the run that `options` describe.
     ///
@@ -134,20 +99,20 @@ package final class Simulation {
         check(beginning.map { $0.nodeCount == options.nodeCount } ?? true, "a run has the nodes that it begins with")
         self.options = options
         self.beginning = beginning
-        isOpening = beginning != nil
         randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
         trace = TraceHash(seed: options.seed)
         networkRandom = randomness.generator(for: .network)
         faultRandom = randomness.generator(for: .faults)
-        blocked = [[Bool]](repeating: [Bool](repeating: false, count: options.nodeCount), count: options.nodeCount)
+        partition = Partition(machines: options.nodeCount)
         membership = Membership(configuration: Configuration(voters: (1...options.nodeCount).map { NodeID(UInt32($0)) }))
         waitingOrder = WaitingOrder(machines: options.machinesMax)
         keys = KeySpace(registers: options.registerCount, collections: options.collections)
-        initialValues = [KeyValue](repeating: .absent, count: keys.count)
-        continuationRandom = randomness.generator(for: .snapshots, of: 1)
-        endOfSafety = time + options.duration
+        initial = InitialState(keys: keys.count, isInherited: beginning != nil)
+        continuations = ContinuationPlanner(
+            random: randomness.generator(for: .snapshots, of: 1), restoresEveryCut: options.planted?.isOfRestoring == true)
+        phases = PhaseTracker(endOfSafety: time + options.duration)
         cuts = CutOracle(machines: options.machinesMax)
-        stateFilesSeen = [UInt64](repeating: 0, count: options.machinesMax)
+        fileSampler = FileSampler(machines: options.machinesMax, stateFilesOneIn: options.changesMembers ? 2 : 8)
         if let beginning { take(beginning) }
         buildMachines()
         if !options.isScripted { buildClients() }
@@ -188,7 +153,7 @@ package final class Simulation {
         if options.isScripted { return }
         if !options.faultWeights.isEmpty { queue.schedule(.fault, at: time + options.faultInterval) }
         if options.hasSlowDisk, machines.count >= 3 { queue.schedule(.diskSlows(machine: 0), at: time + .milliseconds(2_500)) }
-        queue.schedule(.phase, at: endOfSafety)
+        queue.schedule(.phase, at: phases.endOfSafety)
     }
 
     /// Lets the next event happen.
@@ -198,10 +163,10 @@ package final class Simulation {
         time = next.time
         statistics.events += 1
         trace.add(time.nanoseconds)
-        let continued = continuations
+        let continued = continuations.count
         try happen(next.event)
         steps += 1
-        if Simulation.countsCoverage { noteMoments(mayFork: maySpring && continuations == continued) }
+        if Simulation.countsCoverage { noteMoments(mayFork: maySpring && continuations.count == continued) }
         if steps == options.fork, options.variant != 0 { fork() }
     }
 
@@ -235,7 +200,7 @@ package final class Simulation {
         case .banish: try banish()
         case .calm: try continueCalm()
         case .ambush: if maySpring { try strikeDrawn() }
-        case .heal(let partition): if partition == self.partition { healPartition() }
+        case .heal(let partition): if partition == self.partition.generation { healPartition() }
         case .diskRecovers(let machine): recoverDisk(machines[machine])
         case .diskSlows(let machine): slowDown(machines[machine])
         case .diskHasRoom(let machine): machines[machine].disk.capacity = .max

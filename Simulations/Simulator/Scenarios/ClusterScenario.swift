@@ -120,7 +120,9 @@ package final class ClusterScenario {
             }
             // Those that nobody reaches need not follow.
             return simulation.machines.allSatisfy { machine in
-                guard let raft = machine.node?.raft, !simulation.blocked[leader.index][machine.index] else { return true }
+                guard let raft = machine.node?.raft, !simulation.partition.blocks(from: leader.index, to: machine.index) else {
+                    return true
+                }
                 return raft.leader == leader.id && raft.term == leader.seen.term
             }
         }
