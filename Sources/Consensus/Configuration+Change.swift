@@ -1,20 +1,19 @@
 import Base
 
-/// A change of who is in a group. Each changes one voter at most, so that every majority before it meets every majority after it
-/// (thesis, section 4.1).
+/// A membership change. Each one changes at most one voter, so every old quorum overlaps every new quorum (thesis, section 4.1).
 package enum MembershipChange: Equatable, Sendable {
-    /// A new member that learns, at this address, with the next id.
+    /// Adds a learner with this address and the next unused id.
     case add(address: String)
-    /// A learner votes from now on.
+    /// Turns a learner into a voter.
     case promote(NodeID)
-    /// A member goes, and its id never comes back.
+    /// Removes a member. Its id is never reused.
     case remove(NodeID)
 }
 
 extension Configuration {
-    /// The configuration after a change that fits this one.
+    /// Returns the configuration after a valid change.
     ///
-    /// - Parameter known: addresses of members that this one has none of.
+    /// - Parameter known: addresses for members that have none in this configuration.
     package func changed(by change: MembershipChange, known: [NodeID: String] = [:]) -> Configuration {
         check(!isJoint, "one change at a time needs no joint configuration")
         var (voters, learners, newest) = (voters, learners, max(newestID, members[members.count - 1]))
@@ -37,14 +36,14 @@ extension Configuration {
         return Configuration(voters: voters, learners: learners, addresses: addresses, newestID: newest)
     }
 
-    /// How many nodes vote in one of the two and not in the other.
+    /// The number of nodes that are voters in only one of the two configurations.
     package func votersApart(from other: Configuration) -> Int {
         voters.filter { !other.voters.contains($0) }.count + other.voters.filter { !voters.contains($0) }.count
     }
 
-    // MARK: Bytes
+    // MARK: Encoding
 
-    /// What an entry of kind `configuration` holds.
+    /// The payload of a `configuration` entry.
     package var payload: [UInt8] {
         let buffer = ByteBuffer(capacity: 512)
         encode(into: buffer)
@@ -64,7 +63,7 @@ extension Configuration {
         }
     }
 
-    /// The configuration of an entry; nil when the bytes are not one.
+    /// Decodes an entry's payload. Returns nil if it is malformed.
     package init?(payload: [UInt8]) {
         let found = payload.withView { view -> Configuration? in
             var reader = ByteReader(view)
@@ -75,7 +74,7 @@ extension Configuration {
         self = found
     }
 
-    /// Reads what `encode` wrote. Zeros behind the sets stand for no addresses.
+    /// Reads what `encode` wrote. Zeros after the sets mean that there are no addresses.
     package init?(from reader: inout ByteReader) {
         var sets: [[NodeID]] = []
         for _ in 0..<3 {

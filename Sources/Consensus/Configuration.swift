@@ -1,6 +1,6 @@
 import Base
 
-/// Who is in the group, and what a quorum is. A value: everything that counts votes or copies asks one of these.
+/// The members of the group, and the definition of a quorum. All counting of votes and replicas goes through this type.
 package struct Configuration: Equatable, Sendable {
     /// Members that vote, ascending. In joint consensus: the incoming set (C-new; paper, section 6).
     package private(set) var voters: [NodeID]
@@ -8,16 +8,16 @@ package struct Configuration: Equatable, Sendable {
     package private(set) var outgoing: [NodeID]
     /// Members that get the log and don't vote (thesis, section 4.2.1), ascending.
     package private(set) var learners: [NodeID]
-    /// Everybody, ascending, each once.
+    /// All members, ascending, without duplicates.
     package private(set) var members: [NodeID]
-    /// Where each of `members` is reached, as the owner writes it; empty where nobody has said. Consensus carries it and nothing more.
+    /// The address of each of `members`, or an empty string if unknown. Consensus stores addresses but does not interpret them.
     package private(set) var addresses: [String]
-    /// No member ever had a larger id, so that a new one gets an id that never was another's. Zero while the group is as it began.
+    /// The largest id that any member ever had, so that ids are never reused. Zero until the first membership change.
     package private(set) var newestID: NodeID
 
     /// A group has at most this many members: quorums are counted by plain loops.
     package static let membersMax = 15
-    /// Bytes of an address: a host name and a port fit.
+    /// Enough for a host name and a port.
     package static let addressBytesMax = 255
 
     /// A configuration. `voters` must not be empty; a learner must not be a voter.
@@ -38,24 +38,24 @@ package struct Configuration: Equatable, Sendable {
         check(self.addresses.allSatisfy { $0.utf8.count <= Self.addressBytesMax }, "an address has a limited length")
     }
 
-    /// Where `node` is reached; empty when nobody has said, or it is no member.
+    /// The address of `node`. Empty if it is unknown or `node` is not a member.
     package func address(of node: NodeID) -> String { members.firstIndex(of: node).map { addresses[$0] } ?? "" }
 
-    /// Two sets of voters must agree.
+    /// Whether this is a joint configuration, in which both sets of voters must agree.
     package var isJoint: Bool { !outgoing.isEmpty }
 
     /// Whether `node` votes, in either set.
     package func isVoter(_ node: NodeID) -> Bool { voters.contains(node) || outgoing.contains(node) }
 
-    /// How many of the voters are a majority.
+    /// The size of a majority of the voters.
     package var majority: Int { voters.count / 2 + 1 }
 
-    /// Whether those for which `holds` answers true are a quorum: a majority of the voters, and of the outgoing ones too.
+    /// Whether the nodes that satisfy `holds` are a quorum: a majority of the voters, and also of the outgoing voters.
     package func isQuorum(_ holds: (NodeID) -> Bool) -> Bool {
         Self.isMajority(of: voters, holds) && (outgoing.isEmpty || Self.isMajority(of: outgoing, holds))
     }
 
-    /// The largest index that a quorum has, when each member has everything through `match` of it.
+    /// The largest index that a quorum has stored, given each member's match index.
     package func quorumIndex(_ match: (NodeID) -> LogIndex) -> LogIndex {
         let incoming = Self.majorityIndex(of: voters, match)
         return outgoing.isEmpty ? incoming : min(incoming, Self.majorityIndex(of: outgoing, match))

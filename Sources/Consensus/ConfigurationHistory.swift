@@ -1,6 +1,6 @@
 import Base
 
-/// A configuration, and the entry that made it so.
+/// A configuration and the index of its log entry.
 package struct LoggedConfiguration: Equatable, Sendable {
     package var index: LogIndex
     package var configuration: Configuration
@@ -10,23 +10,23 @@ package struct LoggedConfiguration: Equatable, Sendable {
     }
 }
 
-/// The configurations of a log that still matter. A member goes by the newest one that its log holds, committed or not (thesis, section 4.1).
-/// An entry that is not committed may be cut off again, and then the one before it counts.
+/// The configurations in a log that are still relevant. A member uses the newest one in its log, committed or not (thesis,
+/// section 4.1). If an uncommitted entry is truncated, the previous configuration applies again.
 struct ConfigurationHistory: Sendable {
-    /// Ascending. The first one is applied; those behind it may not be.
+    /// Ascending by index. The first one is applied; the later ones may not be.
     private(set) var items: [LoggedConfiguration]
 
     init(_ first: LoggedConfiguration) { items = [first] }
 
     var newest: LoggedConfiguration { items[items.count - 1] }
 
-    /// Everybody in any of them, ascending, but for `id`: a removal that is not applied may be undone.
+    /// The members of all these configurations except `id`, ascending. A removal that is not applied yet may still be undone.
     func peers(of id: NodeID) -> [NodeID] {
         if items.count == 1 { return items[0].configuration.members.filter { $0 != id } }
         return Configuration.sortedOnce(items.flatMap(\.configuration.members)).filter { $0 != id }
     }
 
-    /// What holds at `index`, which is not before what was applied last.
+    /// The configuration in effect at `index`, which must not be below the applied index.
     func configuration(at index: LogIndex) -> Configuration {
         (items.last { $0.index <= index } ?? items[0]).configuration
     }
@@ -36,7 +36,7 @@ struct ConfigurationHistory: Sendable {
         items.append(.init(index: index, configuration: configuration))
     }
 
-    /// The log is cut back from `index` on. True when that undoes a configuration.
+    /// Drops the configurations from `index` on, after a log truncation. Returns whether any was dropped.
     mutating func cut(from index: LogIndex) -> Bool {
         var isChanged = false
         while items.count > 1, newest.index >= index {
@@ -47,7 +47,7 @@ struct ConfigurationHistory: Sendable {
         return isChanged
     }
 
-    /// Everything through `index` is applied. True when a configuration matters no more.
+    /// Drops the configurations that are superseded once `index` is applied. Returns whether any was dropped.
     mutating func settle(through index: LogIndex) -> Bool {
         guard items.count > 1, items[1].index <= index else { return false }
         while items.count > 1, items[1].index <= index { items.removeFirst() }

@@ -6,7 +6,8 @@ package struct Entry: Equatable, Sendable {
     package enum Kind: UInt8, Sendable {
         /// A batch of commands for the state machine.
         case command = 0
-        /// What a new leader appends first: it commits everything before it (paper, section 5.4.2 and section 8).
+        /// The no-op entry that a new leader appends first. Committing it commits all earlier entries (paper, sections 5.4.2 and
+        /// 8).
         case empty = 1
         /// A change of the group's configuration (thesis, chapter 4). The payload is an encoded `Configuration`.
         case configuration = 2
@@ -25,10 +26,10 @@ package struct Entry: Equatable, Sendable {
     }
 }
 
-/// What must be on disk before a node speaks in its name (paper, Figure 2, "persistent state"), log apart.
+/// The persistent state other than the log (paper, Figure 2). It must be durable before a node sends messages that rely on it.
 package struct HardState: Equatable, Sendable {
     package var term: Term
-    /// Who got this node's vote in `term`.
+    /// The candidate that this node voted for in `term`.
     package var vote: NodeID?
     package init(term: Term = .zero, vote: NodeID? = nil) {
         self.term = term

@@ -1,6 +1,6 @@
 import Base
 
-/// A message between two members of one group. `Node` carries it in a frame; nothing here knows of bytes.
+/// A message between two members of one group. `Node` encodes it into a frame.
 package struct Message: Equatable, Sendable {
     package var from: NodeID
     package var to: NodeID
@@ -25,24 +25,25 @@ package struct Message: Equatable, Sendable {
         /// Leader to follower, when there is nothing to append: proof of leadership, the commit index and a read round.
         case heartbeat(Heartbeat)
         case heartbeatResponse(readRound: UInt64)
-        /// Follower to leader: "at which index may I read?" `id` is the follower's own number, never reused in its run.
+        /// Follower to leader: asks for a read index. The follower chooses `id` and never reuses it within an incarnation.
         case readIndexRequest(id: UInt64)
-        /// Leader to follower: reads of request `id` are linearizable once `index` is applied. `wall` is the leader's
-        /// clock at confirmation, for replies that show remaining time (TTL); nothing is decided by it.
+        /// Leader to follower: the reads of request `id` are linearizable once `index` is applied. `wall` is the leader's clock
+        /// at confirmation. It is used only to report remaining TTLs, never to decide anything.
         case readIndexResponse(id: UInt64, index: LogIndex, wall: WallTime)
         /// Leader to its chosen successor: campaign now (thesis, section 3.10).
         case timeoutNow
-        /// Leader to a follower whose next entry is no longer in the log: a state file that covers everything through `index`, at
-        /// least, is to be had by another way.
+        /// Leader to a follower whose next entry was compacted away: fetch a state file that covers at least `index`. The file
+        /// itself is transferred outside of Raft.
         case installStateFile(index: LogIndex, term: Term)
-        /// Follower to leader: everything through `index` is durable here, by a state file; or the attempt failed.
+        /// Follower to leader: a state file made everything through `index` durable, or the installation failed.
         case installStateFileResponse(index: LogIndex, succeeded: Bool)
-        /// To everybody: whether the sender came back with less than it had (`Raft+Returning`). Not a matter of terms.
+        /// To all peers: whether the sender lost data and is resyncing (`Raft+Returning`). Valid regardless of the term.
         case standing(isReturning: Bool)
-        /// Leader to a returning member: the entry at `index`, appended after the return, is committed, and durable at the member.
+        /// Leader to a resyncing member: the entry at `index`, appended after the data loss was reported, is committed and is
+        /// durable on that member.
         case readmission(index: LogIndex)
 
-        /// Whether it answers another message, or asks a leader for something: what only a member has to say.
+        /// Whether this is a response or a request to the leader. Only members may send these.
         var isAnswer: Bool {
             switch self {
             case .preVoteResponse, .voteResponse, .appendResponse, .heartbeatResponse, .installStateFileResponse,
@@ -56,7 +57,7 @@ package struct Message: Equatable, Sendable {
     package struct VoteRequest: Equatable, Sendable {
         package var lastIndex: LogIndex
         package var lastTerm: Term
-        /// Set in a campaign that the leader itself asked for: members vote although they hear from a leader.
+        /// Set if the leader asked for this campaign. Members then vote even though they still hear from the leader.
         package var isTransfer: Bool
         package init(lastIndex: LogIndex, lastTerm: Term, isTransfer: Bool) {
             self.lastIndex = lastIndex

@@ -1,19 +1,19 @@
 import Base
 
-/// A leader's knowledge of one peer (paper, Figure 2, "volatile state on leaders"), and what this member knows of the
-/// channel to it in any role.
+/// What a leader knows about one peer (paper, Figure 2, "volatile state on leaders"), and the state of the link to that peer in
+/// any role.
 package struct Progress: Sendable {
     /// How the leader sends to a peer.
     package enum State: UInt8, Sendable {
-        /// Where the logs meet is not known: one append at a time.
+        /// The match index is not known yet, so the leader sends one append at a time.
         case probe = 0
-        /// The logs are known to meet at `matchIndex`: entries stream, up to the window.
+        /// The logs match through `matchIndex`, so the leader streams entries up to the window size.
         case replicate = 1
         /// The peer's next entry is no longer in the log: it waits for a state file.
         case stateFile = 2
     }
 
-    /// An append with entries that is not yet answered.
+    /// An unacknowledged append with entries.
     struct InFlight: Sendable {
         var lastIndex: LogIndex
         var sentAt: Instant
@@ -22,57 +22,58 @@ package struct Progress: Sendable {
     package let peer: NodeID
 
     // MARK: In any role
-    /// What the owner reported last. True until it reports anything.
+    /// As last reported by `peerReset`. True until the first report.
     var isConnected = true
-    /// The answer to this member's campaign, when it came.
+    /// The peer's response to this member's current campaign, if any.
     var answer: Bool?
-    /// It came back with less than it had, and no quorum may count on it (`Raft+Returning`).
+    /// The peer lost data and is resyncing, so it counts toward no quorum (`Raft+Returning`).
     package internal(set) var isReturning = false
 
     // MARK: On the leader
     package internal(set) var state = State.probe
     /// Everything through here is durable at the peer and equal to the leader's log.
     package internal(set) var matchIndex = LogIndex.zero
-    /// It has acknowledged something since its channel was opened: only then is `matchIndex` what the peer has now, whatever became of its disk.
+    /// The peer has acknowledged something on the current link. Until then `matchIndex` may be too high, because the peer may
+    /// have lost data.
     var isProven = false
     /// The next entry to send; above `matchIndex` always.
     package internal(set) var nextIndex: LogIndex
     /// Oldest first, at most `RaftOptions.inFlightMax`. Empty unless replicating.
     var inFlight: [InFlight] = []
-    /// When the probe that is not yet answered left.
+    /// When the unanswered probe was sent.
     var probeSentAt: Instant?
-    /// When a message of the leader's own term came from the peer last (its election counts as one).
+    /// When the peer last sent a message in the leader's term. The election counts as one.
     var lastHeard = Instant(nanoseconds: 0)
-    /// When it last said that it lives and can answer nothing (`Raft.noteBusy`).
+    /// When the peer last sent a busy keepalive (`Raft.noteBusy`).
     var lastBusy = Instant(nanoseconds: 0)
-    /// When anything that proves leadership was sent last.
+    /// When the leader last sent the peer a message that resets its election timer.
     var lastSent = Instant(nanoseconds: 0)
     /// Smoothed time from an append to its acknowledgement, the peer's sync included.
     var usualDelay = Progress.usualDelayAtFirst
-    /// Entries are being read from disk for it.
+    /// Entries for this peer are being read from disk.
     var isLoading = false
-    /// The state file that it waits for covers everything through here.
+    /// The peer waits for a state file that covers this index.
     var stateFileIndex = LogIndex.zero
-    /// The newest commit index that what was sent makes known to it, if it arrives.
+    /// The commit index that the peer will know if all messages sent to it arrive.
     var commitSent = LogIndex.zero
-    /// The newest commit index that this leader ever sent to it, whether it arrived or not: what is behind it, the peer does not know to be
-    /// committed.
+    /// The highest commit index that this leader ever sent to the peer, whether or not it arrived. The peer cannot know that
+    /// later entries are committed.
     var commitTold = LogIndex.zero
-    /// It must learn the commit index with this drain.
+    /// The next drain must send the commit index to the peer.
     var wantsCommit = false
-    /// The newest read round that it was asked to confirm, and that it confirmed.
+    /// The newest read round that the peer was asked to confirm, and the newest that it confirmed.
     var roundSent: UInt64 = 0
     var roundConfirmed: UInt64 = 0
-    /// It gets each append at once (`Raft+Thrift`).
+    /// The peer is needed for the next quorum, so it gets each append immediately (`Raft+Thrift`).
     var isNeeded = true
-    /// Since when an entry waits to be sent to it, and how many frames had gone to needed peers by then.
+    /// Since when entries have been waiting for this peer, and the value of `framesToNeeded` at that time.
     var unsentSince: Instant?
     var framesBefore: UInt64 = 0
-    /// A returning peer is whole again when this entry is committed and durable at the peer.
+    /// A resyncing peer is healthy again once this entry is committed and durable on the peer.
     var readmissionIndex: LogIndex?
-    /// Its removal is in the log, and not applied yet: it gets no more entries.
+    /// The peer's removal is in the log but not applied yet. It gets no more entries.
     var isLeaving = false
-    /// What a learner has to reach: where the log ended when this round began.
+    /// A learner's current catch-up round: the last log index when the round began, and when that was.
     var learningRound: (goal: LogIndex, began: Instant)?
 
     static let usualDelayAtFirst = Nanoseconds.milliseconds(5)
@@ -82,7 +83,7 @@ package struct Progress: Sendable {
         self.nextIndex = nextIndex
     }
 
-    /// A new leadership begins: nothing is known but the channel.
+    /// Resets the replication state for a new leadership, and keeps the state of the link.
     mutating func reset(nextIndex: LogIndex, now: Instant) {
         let old = self
         self = Progress(peer: old.peer, nextIndex: nextIndex)
@@ -96,7 +97,7 @@ package struct Progress: Sendable {
         lastSent = now
     }
 
-    /// What is under way is not counted on any more: ask where the logs meet.
+    /// Gives up on the appends in flight and starts probing for the match index.
     mutating func becomeProbe() {
         state = .probe
         nextIndex = matchIndex.next
@@ -106,7 +107,7 @@ package struct Progress: Sendable {
         commitSent = .zero
     }
 
-    /// The peer lost some of what it acknowledged: ask from the end of the log backwards what it has.
+    /// The peer lost entries that it had acknowledged. Probes backwards from the end of the log.
     mutating func forget(lastIndex: LogIndex) {
         matchIndex = .zero
         becomeProbe()
@@ -139,13 +140,13 @@ package struct Progress: Sendable {
         check(nextIndex > matchIndex, "what is sent next lies after what is known to match")
     }
 
-    /// From when an append in flight has waited for its acknowledgement a few times longer than usual.
+    /// When the oldest append in flight becomes overdue: after a few times the peer's usual latency.
     var lateAt: Instant {
         guard let oldest = inFlight.first else { return .never }
         return oldest.sentAt + Nanoseconds(min(max(usualDelay.rawValue * 4, Self.lateMin.rawValue), Self.lateMax.rawValue) + 1)
     }
 
-    /// Can be expected to answer the next append as fast as ever.
+    /// Whether the peer can be expected to acknowledge the next append with its usual latency.
     func isHealthy(now: Instant, silenceMax: Nanoseconds) -> Bool {
         isConnected && !isReturning && state == .replicate && now - lastHeard < silenceMax && now < lateAt
     }
@@ -155,7 +156,7 @@ package struct Progress: Sendable {
 }
 
 extension [Progress] {
-    /// Where one peer is; there are a few, so looking through them is the fastest.
+    /// The position of a peer. Groups are small, so a linear search is fastest.
     func position(of peer: NodeID) -> Int? {
         for position in indices where self[position].peer == peer { return position }
         return nil

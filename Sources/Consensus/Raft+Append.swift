@@ -6,7 +6,7 @@ extension Raft {
         check(role == .follower && self.leader == leader, "appends come from the leader that is followed")
         let last = LogIndex(append.previousIndex.rawValue + UInt64(append.entries.count))
         check(append.entries.last.map { $0.index == last } ?? true, "an append's entries follow its previous index")
-        // What is committed here matches every leader's log (leader completeness), the part in the base included.
+        // Committed entries, including compacted ones, match every leader's log (Leader Completeness) and need no check.
         if append.previousIndex >= commitIndex, log.term(at: append.previousIndex) != append.previousTerm {
             if append.previousIndex <= log.lastIndex { meets("appendRefusedForTerm") }
             let limit = min(log.lastIndex, LogIndex(max(append.previousIndex.rawValue, 1) - 1))
@@ -26,10 +26,10 @@ extension Raft {
         acknowledge(through: last, round: append.readRound, to: leader)
     }
 
-    /// Adds what the log does not have, cutting it back where it differs (steps 3 and 4).
+    /// Appends the entries that the log lacks, and truncates it at the first conflict (steps 3 and 4).
     ///
-    /// - Returns: false when the leader has another entry where one is committed here. A leader has every committed entry, so the disk of another
-    ///   node has lost some (docs/internals/standing.md).
+    /// - Returns: false if an entry conflicts with one that is committed here. A leader has every committed entry, so this means
+    ///   that another node's disk lost data (docs/internals/standing.md).
     private mutating func take(_ entries: [Entry]) -> Bool {
         var position = 0
         var isGroupChanged = false
@@ -61,8 +61,8 @@ extension Raft {
         return true
     }
 
-    /// Promises that everything through `last` is durable here. The read round does not wait for the disk: it says
-    /// only that this member still follows.
+    /// Acknowledges the log through `last` once it is durable. The read round is confirmed without waiting for the disk, because
+    /// it only says that this member still follows the leader.
     private mutating func acknowledge(through last: LogIndex, round: UInt64, to leader: NodeID) {
         if !mayAcknowledge {
             meets("acknowledgementWithheld")
@@ -78,7 +78,7 @@ extension Raft {
             .appendResponse(.init(outcome: .accepted(matchIndex: last), readRound: echo)), to: leader, through: last)
     }
 
-    /// A refusal, with where the logs may meet.
+    /// Builds a rejection with a hint where the logs may match.
     func reject(_ append: Message.Append, hintIndex: LogIndex, hintTerm: Term) -> Message.Body {
         .appendResponse(
             .init(

@@ -17,13 +17,13 @@ extension Raft {
         Nanoseconds(low + (high - low).multipliedFullWidth(by: random).high)
     }
 
-    /// No leader was heard for an election timeout, or the campaign had no result.
+    /// No leader was heard for an election timeout, or the campaign ended without a result.
     mutating func electionTimedOut() {
         check(role != .leader, "a leader has no election timeout")
         if isWritingVote || leader == nil && mustWait(through: .zero) {
             meets("timeoutUnderVote")
-            // The disk is slower than the timeout. Another term would only give it more to write. Who only writes a term that
-            // it has heard of waits, too: the candidate of that term may still be writing its own.
+            // The disk is slower than the timeout, and another term would only add more writes. A member that is only writing a
+            // term that it learned from a peer also waits: that term's candidate may still be writing its own vote.
             electionDeadline = clock + electionDelay()
         } else if configuration.isVoter(options.id), mayVote {
             becomePreCandidate()
@@ -33,18 +33,19 @@ extension Raft {
         }
     }
 
-    /// Whether a vote of this member, for itself or another, is still on its way to the disk: that election has not had its chance yet.
+    /// Whether this member's vote, for itself or another, is not durable yet. That election has not had its chance.
     private var isWritingVote: Bool {
         vote != nil && leader == nil && mustWait(through: role == .candidate ? log.lastIndex : .zero)
     }
 
-    /// Term and vote have taken so long to become durable. The other disks may need as long, for a write in hand and then for a vote.
+    /// Extends the election timeout after term and vote took `writeTime` to become durable. Other disks may need twice as long:
+    /// once for a write in progress and once for the vote.
     mutating func allowForDisks(_ writeTime: Nanoseconds) {
         guard leader == nil else { return }
         electionDeadline = max(electionDeadline, clock) + Nanoseconds(2 * min(writeTime, options.electionTimeoutMax).rawValue)
     }
 
-    /// Whether this member takes the group to have a leader that works: then it helps nobody to unseat it. A leader that
+    /// Whether this member believes that the group has a working leader. If so, it does not help to depose it. A leader that
     /// loses its quorum steps down by itself.
     private var trustsLeader: Bool {
         if role == .leader { return true }
@@ -52,15 +53,15 @@ extension Raft {
         return (clock - leaderHeard) < options.electionTimeoutMin
     }
 
-    /// Whether a request to vote, of a newer term, is to be passed over unanswered (thesis, section 4.2.3).
-    /// A member that was removed meanwhile has no say, whoever told it to campaign.
+    /// Whether to ignore a vote request of a newer term (thesis, section 4.2.3). A removed member gets no exception for a
+    /// leadership transfer.
     func ignores(_ request: Message.VoteRequest, from peer: NodeID) -> Bool {
         (!request.isTransfer || position(of: peer) == nil) && trustsLeader
     }
 
     // MARK: Roles
 
-    /// Changes role and known leader within the present term. What the old ones had open is ended.
+    /// Changes the role and the known leader within the current term, and fails the requests that depended on the old ones.
     mutating func become(_ role: Role, leader: NodeID?) {
         if self.role == .leader, role != .leader { endLeadership() }
         if self.leader != leader {
@@ -86,11 +87,11 @@ extension Raft {
             withheld = nil
             pending.statusChanged = true
         }
-        // A follower's timer runs on: only a leader or a vote that was given stops it (paper, section 5.2).
+        // A follower's timer keeps running. Only hearing from a leader or granting a vote resets it (paper, section 5.2).
         if !wasFollower { electionDeadline = clock + electionDelay() }
     }
 
-    /// Asks whether it would be elected, without disturbing anybody by a new term.
+    /// Asks whether this member would be elected, without disrupting the group with a new term.
     private mutating func becomePreCandidate() {
         if role == .candidate, selfAnswer { votesSoFar = [options.id] + progress.filter { $0.answer == true }.map(\.peer) }
         become(.preCandidate, leader: nil)
@@ -103,8 +104,8 @@ extension Raft {
         if isElected { becomeCandidate(isTransfer: false) }
     }
 
-    /// Begins a term of its own. The requests leave once term, vote and log are durable: a vote is given to what the
-    /// candidate can still show after a crash.
+    /// Starts a new term. The vote requests are sent once term, vote and log are durable, so that voters judge a log that
+    /// survives a crash.
     mutating func becomeCandidate(isTransfer: Bool) {
         check(configuration.isVoter(options.id), "only a voter campaigns")
         become(.candidate, leader: nil)
@@ -141,7 +142,7 @@ extension Raft {
         }
     }
 
-    /// A channel opened in the middle of a campaign: what was sent before may have found none.
+    /// Repeats the vote request on a link that opened during the campaign. The first request may have been lost.
     mutating func askAgain(_ position: Int) {
         guard configuration.isVoter(progress[position].peer), progress[position].answer == nil else { return }
         ask(position)
@@ -162,13 +163,13 @@ extension Raft {
         let isGranted =
             campaignTerm > term && !trustsLeader && mayVote && !isWritingVote
             && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
-        // A granted answer carries the term that it is for, a refusal this member's own (etcd does the same).
+        // A grant carries the campaign's term, and a refusal carries this member's own term (as in etcd).
         pending.messages.append(
             Message(
                 from: options.id, to: peer, term: isGranted ? campaignTerm : term,
                 body: .preVoteResponse(granted: isGranted)))
         if isGranted, role == .follower {
-            // Two members that lost the same leader should not meet: let this one have its try first.
+            // Let the requester campaign first, so that two members that lost the same leader do not split the vote.
             electionDeadline = max(electionDeadline, clock + options.lostLeaderDelayMax)
         }
     }
@@ -193,7 +194,7 @@ extension Raft {
         promise(.voteResponse(granted: true), to: peer, through: .zero)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     mutating func receivePreVoteResponse(granted: Bool, from peer: NodeID, answerTerm: Term) {
         guard role == .preCandidate, answerTerm == (granted ? term.next : term) else { return }
@@ -208,7 +209,8 @@ extension Raft {
         if isElected { becomeLeader() }
     }
 
-    /// A vote holds for its whole term. Without those that come after the timeout, voters with disks slower than it could elect nobody.
+    /// A vote is valid for its whole term, even if it arrives after the election timeout. Otherwise voters whose disks are slower
+    /// than the timeout could never elect a leader.
     private mutating func countLateVotes(_ votes: [NodeID]) {
         check(
             role == .preCandidate && vote == options.id, "late votes are for a candidate that has only asked for pre-votes since")
@@ -225,7 +227,7 @@ extension Raft {
         progress[position].answer = granted
     }
 
-    /// This member's vote for itself is on disk: now it counts.
+    /// This member's vote for itself is durable, so it now counts.
     mutating func selfVoteIsDurable() {
         guard role == .candidate else { return }
         check(vote == options.id, "a candidate votes for itself")
@@ -254,12 +256,12 @@ extension Raft {
         electionDeadline = .never
         leaderCheckAt = clock + options.heartbeatInterval
         pending.becameLeader = true
-        // Commits what older terms left (paper, section 5.4.2 and section 8).
+        // Commits the entries left by older terms (paper, sections 5.4.2 and 8).
         _ = appendOwn(.empty, [])
         beginReadmissions()
     }
 
-    /// The leadership ends: nothing that depended on it stays open.
+    /// Ends the leadership and fails the requests that depended on it.
     private mutating func endLeadership() {
         check(role == .leader, "only a leadership ends")
         pending.becameLeader = false
@@ -269,8 +271,8 @@ extension Raft {
         failOwnReads()
     }
 
-    /// Steps down when no quorum was heard for an election timeout: then another may lead already, and whoever waits for
-    /// this one waits in vain.
+    /// Steps down if no quorum was heard for an election timeout. Another member may already lead, and clients should not keep
+    /// waiting for this one.
     mutating func checkQuorum() {
         let (id, now, limit, peers) = (options.id, clock, options.electionTimeoutMax, progress)
         let active = configuration.isQuorum { node in
@@ -284,15 +286,15 @@ extension Raft {
         }
     }
 
-    // MARK: Channels
+    // MARK: Links
 
-    /// The channel to the leader was lost, or replaced. Requests on it will not be answered.
+    /// The link to the leader was lost or replaced. Requests sent on it will not be answered.
     mutating func followerLostChannel(isConnected: Bool) {
         failForwardedReads()
         leaderChannelLost = !isConnected
         if isConnected {
             urgency = 0
-            // Counted from when the leader was heard, so that a channel that comes and goes does not put it off for ever.
+            // Measured from when the leader was last heard, so that a flapping link cannot delay the election forever.
             electionDeadline = max(electionDeadline, leaderHeard + electionDelay())
         } else {
             urgency = 2

@@ -1,21 +1,20 @@
 import Base
 
-/// Letting go of what state files cover, and taking one from the leader (paper, section 7).
+/// Log compaction, and installing a state file (a Raft snapshot) from the leader (paper, section 7).
 ///
-/// The state file itself is the owner's: it writes and reads it, and carries it from member to member. What is here is its
-/// meaning for the log.
+/// The caller writes, reads and transfers state files. This file handles only their effect on the log.
 extension Raft {
-    /// What a state file from the leader meant for this member's log.
+    /// The effect of a state file from the leader on this member's log.
     package enum InstallOutcome: Equatable, Sendable {
-        /// Nothing: everything through it is committed here already, or this member leads. The state file is not to be used.
+        /// None: its entries are already committed here, or this member is the leader. The caller must not use the file.
         case notNeeded
-        /// The log has the state file's last entry: what lies behind it stays (paper, Figure 13, step 6).
+        /// The log has the state file's last entry, so the entries after it are kept (paper, Figure 13, step 6).
         case kept
-        /// The log is empty and goes on behind the state file (paper, Figure 13, step 7).
+        /// The log was discarded and continues after the state file (paper, Figure 13, step 7).
         case restarted
     }
 
-    /// A durable state file covers everything through `index` (and perhaps more): the entries through there are let go of.
+    /// Discards the entries through `index`, which a durable state file covers.
     package mutating func compact(through index: LogIndex) {
         check(index <= appliedIndex, "only what is applied is covered")
         check(index <= durableIndex, "only what is durable is let go of")
@@ -24,10 +23,10 @@ extension Raft {
         check(commitIndex >= log.baseIndex && handedIndex >= log.baseIndex, "what is let go of was committed")
     }
 
-    /// The owner has a state file of the leader, durable and loaded: the state after entry `index`, which has `entryTerm`. What
-    /// the outcome says of the log is to be written before anything that a later drain wants written.
+    /// The caller has made a state file from the leader durable and loaded it. It holds the state after entry `index` of term
+    /// `entryTerm`. The caller must write the outcome to the log before any write of a later drain.
     ///
-    /// - Parameter configuration: who was in the group at that entry, as the state file says.
+    /// - Parameter configuration: the membership at that entry, as stored in the state file.
     package mutating func installed(
         index: LogIndex, term entryTerm: Term, configuration: Configuration? = nil, now: Now
     ) -> InstallOutcome {
@@ -47,7 +46,7 @@ extension Raft {
         } else {
             if log.lastIndex >= index { meets("installOverLongerLog") }
             log.restart(behind: index, term: entryTerm)
-            // Whatever was on its way is no part of the log any more, and the state file is durable.
+            // The entries of pending writes are no longer in the log, and the state file is durable.
             for position in writes.indices { writes[position].lastIndex = index }
             durableIndex = index
             writtenIndex = index
@@ -71,16 +70,16 @@ extension Raft {
         return isKept ? .kept : .restarted
     }
 
-    /// The state file that the leader announced could not be had: it is told, and asks again later.
+    /// Reports to the leader that its state file could not be fetched. The leader retries later.
     package mutating func installFailed(index: LogIndex) {
         guard role == .follower, let leader else { return }
         send(.installStateFileResponse(index: index, succeeded: false), to: leader)
     }
 
-    /// The leader has no entry of the log for this member any more, only a state file.
+    /// The leader has compacted the entries that this member needs, and offers a state file.
     mutating func receiveInstall(_ index: LogIndex, _ entryTerm: Term, from leader: NodeID) {
         check(role == .follower && self.leader == leader, "state files come from the leader that is followed")
-        // An entry that agrees with the leader's agrees in all before it, and these are committed: nothing has to be sent.
+        // If this entry matches the leader's, all earlier ones match too and are committed. No transfer is needed.
         if log.term(at: index) == entryTerm { commit(through: index) }
         if index <= commitIndex {
             acknowledgeInstall(through: index)

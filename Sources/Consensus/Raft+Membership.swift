@@ -1,43 +1,47 @@
 import Base
 
-/// Changes of who is in the group: one voter at a time (thesis, sections 4.1 to 4.3).
+/// Membership changes, one voter at a time (thesis, sections 4.1 to 4.3).
 ///
-/// A configuration counts from the moment at which its entry is in the log, and until the entry is cut off again. What is known to go
-/// wrong with that, and what is done about it here:
+/// A configuration takes effect when its entry is appended, and is undone if the entry is truncated. These are the known hazards
+/// and how they are avoided:
 ///
-/// 1. Two changes at once can end in two majorities that don't meet, and so can a change by a leader that does not know yet what its
-///    predecessor changed. So a leader appends one only when the last one, and an entry of its own term, are committed.
-/// 2. A leader that removes itself would lead a group that it is not part of. It doesn't: its owner hands the leadership on first, and asks
-///    the new leader.
-/// 3. A member that is removed does not get the entry that says so: had it that one, and the leader lost it with the end of its log, then the
-///    one would have no vote and the other not the newest log, and nobody could lead. So it campaigns on, and is passed over by
-///    whoever hears a leader, by PreVote and by `ignores`; its answers end no leadership. That it was removed, its owner is told by others.
-/// 4. A new member learns first, and votes when it has all that the log held a heartbeat ago: so that no commit waits for its catching up.
+/// 1. Two concurrent changes can produce quorums that do not overlap. So can a change by a leader that does not yet know its
+///    predecessor's change. A leader therefore appends a change only after the previous change and an entry of its own term are
+///    committed.
+/// 2. A leader that removes itself would lead a group that it is not part of. It refuses: the caller transfers the leadership
+///    first and asks the new leader.
+/// 3. A removed member is not sent the entry that removes it. If it had that entry and the leader lost it, the member could not
+///    campaign, the leader's log would be too old, and no leader could be elected. So the removed member keeps campaigning.
+///    Members that hear from a leader ignore it (PreVote and `ignores`), and its responses depose no leader. Other nodes tell it
+///    about the removal outside of Raft.
+/// 4. A new member joins as a learner. It becomes a voter once it has everything that the log held one heartbeat ago, so that no
+///    commit waits for it to catch up.
 extension Raft {
-    /// What became of a change.
+    /// The result of requesting a change.
     package enum ChangeOutcome: Equatable, Sendable {
-        /// It is in the leader's log and counts. It is certain once the entry at `index` is committed, if that is of this `term`.
+        /// The change is in the leader's log and in effect. It is final once the entry at `index` is committed with this `term`.
         case appended(index: LogIndex, term: Term)
         case notLeader(hint: NodeID?)
-        /// An earlier change, or this leader's first entry, is not committed yet, a needed member has yet to answer, or the leadership is on its way: ask again in a moment.
+        /// Retry shortly: an earlier change or this leader's first entry is not committed yet, a needed member has not responded
+        /// yet, or a leadership transfer is in progress.
         case busy
         /// There is no such member.
         case unknown
-        /// The address is that of this member.
+        /// This member already has the address.
         case taken(NodeID)
-        /// The group has as many members as it can have.
+        /// The group has the maximum number of members.
         case full
-        /// The member leads: hand the leadership on first, and ask the new leader.
+        /// The member is the leader. Transfer the leadership first, and ask the new leader.
         case leads
-        /// Nobody would be left to vote.
+        /// The change would leave no voter.
         case lastVoter
-        /// These voters are silent or have no state, and without them the changed group would have no majority.
+        /// These voters are unreachable or resyncing, and the new configuration would have no quorum without them.
         case standstill([NodeID])
     }
 
-    /// Begins a change, on the leader. Learners are promoted by the leader itself.
+    /// Starts a change on the leader. The leader promotes learners by itself.
     ///
-    /// - Parameter known: where members are reached of whom the log does not say it.
+    /// - Parameter known: addresses for members that have none in the log.
     package mutating func changeMembers(
         _ change: MembershipChange, known: [NodeID: String] = [:], now: Now
     ) -> ChangeOutcome {
@@ -65,43 +69,44 @@ extension Raft {
         return .appended(index: appendOwn(.configuration, next.payload), term: term)
     }
 
-    /// Whether nothing that came before can still turn out otherwise.
+    /// Whether all earlier changes are final and no leadership transfer is in progress.
     private var mayChangeMembers: Bool {
         canServe && configurations.newest.index <= commitIndex && transfer == nil && !configuration.isJoint
     }
 
-    /// Whether a commit can count on a member now.
+    /// Whether a member can currently contribute to a quorum.
     private func isCounted(_ node: NodeID) -> Bool {
         if node == options.id { return true }
         guard let position = position(of: node) else { return false }
         return isActive(progress[position]) && !progress[position].isReturning
     }
 
-    /// Whether it has also acknowledged something. A new leader takes all members for alive, even one that has lost its state and will have no vote.
+    /// Whether the member has also acknowledged something. A new leader assumes that all members are alive, including one that
+    /// lost its data and cannot vote.
     private func hasAnswered(_ node: NodeID) -> Bool {
         isCounted(node) && (node == options.id || position(of: node).map { progress[$0].isProven } ?? false)
     }
 
-    /// Gives learners the vote, one after the other, when each is less than an election timeout behind (thesis, section 4.2.1).
+    /// Promotes learners one at a time, each once it lags by less than an election timeout (thesis, section 4.2.1).
     mutating func promoteLearners() {
         check(role == .leader, "only a leader changes the group")
         if configuration.learners.isEmpty { return }
-        var near: NodeID?
+        var caughtUp: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
             if let round = progress[position].learningRound, clock - round.began <= options.electionTimeoutMax {
                 if progress[position].matchIndex < round.goal { continue }
-                near = near ?? progress[position].peer
+                caughtUp = caughtUp ?? progress[position].peer
             }
             progress[position].learningRound = (log.lastIndex, clock)
         }
-        guard let near, isCounted(near), mayChangeMembers else { return }
-        let next = configuration.changed(by: .promote(near))
+        guard let caughtUp, isCounted(caughtUp), mayChangeMembers else { return }
+        let next = configuration.changed(by: .promote(caughtUp))
         if next.isQuorum({ hasAnswered($0) }) { _ = appendOwn(.configuration, next.payload) }
     }
 
-    // MARK: What the log says
+    // MARK: Configurations in the log
 
-    /// Notes the configuration in an entry that was appended. `followConfigurations` is to be called behind it.
+    /// Registers the configuration of an appended entry. Call `followConfigurations` afterwards.
     mutating func noteConfiguration(in entry: Entry) {
         guard let configuration = Configuration(payload: entry.payload) else {
             unreachable("an entry that changes the group holds a configuration")
@@ -109,30 +114,30 @@ extension Raft {
         configurations.append(configuration, at: entry.index)
     }
 
-    /// Goes by the newest configuration of the log from now on. Who is in no configuration any more is forgotten.
+    /// Switches to the newest configuration in the log, and forgets peers that are in no configuration any more.
     mutating func followConfigurations() {
         configuration = configurations.newest.configuration
         let ranked = preference.map { progress[$0].peer }
         let known = progress
         progress = configurations.peers(of: options.id).map { peer in
-            known.position(of: peer).map { known[$0] } ?? newcomer(peer)
+            known.position(of: peer).map { known[$0] } ?? progressOfNewPeer(peer)
         }
         markLeaving()
         rankVoters(first: ranked)
         pending.membersChanged = true
         if reads.isFlying { meets("changeUnderReadRound") }
-        // Fewer may be needed now than have answered already.
+        // The new quorum may already have confirmed the read round.
         if role == .leader { endRoundIfConfirmed() }
     }
 
-    /// Notes whose removal is in the log, and not applied yet.
+    /// Marks the peers whose removal is in the log but not applied yet.
     mutating func markLeaving() {
         for position in progress.indices {
             progress[position].isLeaving = !configuration.members.contains(progress[position].peer)
         }
     }
 
-    private func newcomer(_ peer: NodeID) -> Progress {
+    private func progressOfNewPeer(_ peer: NodeID) -> Progress {
         var progress = Progress(peer: peer, nextIndex: log.lastIndex.next)
         progress.isConnected = false
         progress.lastHeard = clock
@@ -140,12 +145,12 @@ extension Raft {
         return progress
     }
 
-    /// The other members, and those whose removal is not applied yet, ascending: everybody that this member may have to speak with.
+    /// The peers that this member may need a link to, ascending: the other members, and those whose removal is not applied yet.
     package var peerIDs: [NodeID] { progress.map(\.peer) }
 
-    /// The configuration that holds at `index`, which is not before what was applied last.
+    /// The configuration in effect at `index`, which must not be below the applied index.
     package func configuration(at index: LogIndex) -> Configuration { configurations.configuration(at: index) }
 
-    /// Whether a change is on its way: in the log, and not known to be committed.
+    /// Whether the log has a change that is not known to be committed.
     package var isChanging: Bool { configurations.newest.index > commitIndex }
 }

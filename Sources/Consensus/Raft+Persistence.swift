@@ -1,20 +1,20 @@
 import Base
 
-/// What is durable, and what had to wait for it (docs/design.md, 4.1 and 4.2).
+/// Tracks what is durable, and holds back the messages that depend on it (docs/design.md, 4.1 and 4.2).
 ///
-/// Writes form one ordered stream, numbered from 1: when one is durable, all before it are. So a completion is a number,
-/// and what it means is kept here: which entries of the *present* log it covers. A log that is cut back while a write is
-/// on its way shows why that can't be told from term and index alone:
+/// Writes form one ordered stream, numbered from 1. When one is durable, so are all earlier ones. A completion is therefore just
+/// a number, and this file tracks which entries of the *current* log it covers. Term and index alone cannot tell that, because
+/// the log may be truncated while a write is pending:
 ///
 /// 1. Entry 5 of term 2 is written as write 1.
 /// 2. A leader of term 3 replaces it: entry 5 of term 3 is write 2.
 /// 3. A leader of term 4, which has entry 5 of term 2, replaces it again: write 3 holds what write 1 held.
-/// 4. Write 1 completes. Its term and index fit the log, but write 2 is next on the disk: after a crash entry 5 may be
-///    the one of term 3.
+/// 4. Write 1 completes. Its term and index match the log, but write 2 reaches the disk next. After a crash, entry 5 may be the
+///    one of term 3.
 ///
-/// So a cut at 5 clamps every write on its way to 4 at most, and only write 3 makes entry 5 durable.
+/// So a truncation at 5 clamps every pending write to index 4, and only write 3 makes entry 5 durable.
 extension Raft {
-    /// A write handed out, and the last entry of the present log that is on disk when it is durable.
+    /// A pending write, and the last entry of the current log that it makes durable.
     struct Write: Sendable {
         var sequence: UInt64
         var lastIndex: LogIndex
@@ -36,8 +36,8 @@ extension Raft {
     /// The hard state that the next write would store.
     private var hardStateToSave: HardState { HardState(term: term, vote: vote) }
 
-    /// The write that must be durable before this member may speak of its term and vote, and of its log up to
-    /// `index`; 0 when nothing is missing.
+    /// The write that must be durable before this member may send a message that relies on its term, its vote and its log through
+    /// `index`. 0 if all of that is durable.
     private func sequenceNeeded(through index: LogIndex) -> UInt64 {
         if hardStateToSave != savedHardState || index > writtenIndex { return lastSequence + 1 }
         var needed = hardStateSequence
@@ -50,15 +50,15 @@ extension Raft {
         return needed > durableSequence ? needed : 0
     }
 
-    /// Sends a message once term, vote and the log up to `index` are durable; at once when they are. A message to this
-    /// member itself is received then.
+    /// Sends a message once term, vote and the log through `index` are durable, or immediately if they already are. A message to
+    /// this member itself is delivered at that point.
     mutating func promise(_ body: Message.Body, to peer: NodeID, through index: LogIndex) {
         let message = Message(from: options.id, to: peer, term: term, body: body)
         let sequence = sequenceNeeded(through: index)
         if sequence == 0 {
-            keep(message)
+            release(message)
         } else {
-            // In the order in which they were made, so none waits for less than the one before it.
+            // Promises are released in order, so none waits for an earlier write than its predecessor.
             let latest = promises.last?.sequence ?? 0
             promises.append(Promise(sequence: max(sequence, latest), message: message))
         }
@@ -67,8 +67,8 @@ extension Raft {
     /// Whether a promise about the log up to `index` has to wait.
     func mustWait(through index: LogIndex) -> Bool { sequenceNeeded(through: index) != 0 }
 
-    /// A promise can be given now.
-    private mutating func keep(_ message: Message) {
+    /// Releases a promised message.
+    private mutating func release(_ message: Message) {
         check(message.term == term && savedHardState.term == term, "a promise is of the term that was written")
         switch message.body {
         case .appendResponse(let response):
@@ -88,7 +88,7 @@ extension Raft {
         }
     }
 
-    /// Collects what is new into one write.
+    /// Collects the new hard state and entries into one write.
     mutating func emitWrite() {
         let hardState = hardStateToSave
         let isHardStateNew = hardState != savedHardState
@@ -112,8 +112,8 @@ extension Raft {
         writtenIndex = log.lastIndex
     }
 
-    /// Takes writes as durable and gives the promises that waited for them. Those of an older term are dropped: whoever
-    /// asked for them asks again.
+    /// Marks writes as durable and releases the messages that waited for them. Messages of an older term are dropped; the peer
+    /// will ask again.
     private mutating func completeWrites(through sequence: UInt64) {
         guard sequence > durableSequence else { return }
         if durableSequence < hardStateSequence, hardStateSequence <= sequence { allowForDisks(clock - hardStateWrittenAt) }
@@ -132,12 +132,12 @@ extension Raft {
             if promises[0].message.term != term { meets("promiseOutdated") }
             let due = promises[..<kept]
             promises.removeFirst(kept)
-            for promise in due where promise.message.term == term { keep(promise.message) }
+            for promise in due where promise.message.term == term { release(promise.message) }
         }
         if role == .leader, durableIndex > before { advanceCommit() }
     }
 
-    /// Cuts the log back, and with it what the writes on their way count for (the story above).
+    /// Truncates the log and clamps the pending writes (see the example at the top of this file).
     mutating func cutLog(from index: LogIndex) {
         checkSafety(index > commitIndex, "a committed entry is never removed")
         check(role == .follower, "only a follower's log is cut")

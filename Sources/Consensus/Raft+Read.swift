@@ -1,15 +1,14 @@
 import Base
 
-/// Linearizable reads by ReadIndex (thesis, section 6.4): without a clock, without an entry in the log.
+/// Linearizable reads with ReadIndex (thesis, section 6.4). They need no clock and no log entry.
 ///
-/// The leader notes its commit index and then asks whether it still leads. When a quorum says so, no other leader can have
-/// committed anything before it was asked, so a state at that index is new enough. Rounds are shared: one flies, one
-/// gathers, and all that asks while a round flies shares the next. Each round has a number of its own; an answer confirms
-/// the rounds up to the one it names, never a later one.
+/// The leader notes its commit index and then asks its peers whether it is still the leader. If a quorum confirms, no other
+/// leader can have committed anything before the request, so the state at that index is recent enough. Reads share rounds: one
+/// round is in flight, and all requests that arrive meanwhile share the next. Rounds are numbered, and a response confirms the
+/// rounds up to the one that it names, never a later one.
 extension Raft {
-    /// Asks for the index from which a linearizable read may be served (thesis, section 6.4), on any member. Ends in
-    /// `effects.readable` or `effects.failedReads`, always with this `id`, which must be new in this run. One id may stand
-    /// for all reads of a turn.
+    /// Requests a read index, on any member. The result appears with this `id` in `effects.readable` or `effects.failedReads`.
+    /// The id must be unique within this incarnation. One id may stand for all reads of a turn.
     package mutating func requestRead(id: UInt64, now: Now) {
         advance(now)
         if role == .leader {
@@ -34,16 +33,15 @@ extension Raft {
     mutating func receiveReadGrant(_ id: UInt64, index: LogIndex, wall: WallTime) {
         for place in reads.forwarded.indices where reads.forwarded[place] == id {
             reads.forwarded.remove(at: place)
-            pending.readable.append(
-                .init(id: id, index: index, wall: wall))
+            pending.readable.append(.init(id: id, index: index, wall: wall))
             return
         }
     }
 
     // MARK: Rounds
 
-    /// Begins a round for all that gathered, when none flies. Until an entry of its own term is committed, a leader does
-    /// not know what is (docs/design.md, 4.4): requests wait.
+    /// Starts a round for the waiting requests, unless one is in flight. A leader does not know the commit index until an entry
+    /// of its own term is committed (docs/design.md, 4.4), so requests wait until then.
     mutating func beginReadRound() {
         check(role == .leader, "only a leader confirms reads")
         if reads.isFlying {
@@ -63,7 +61,7 @@ extension Raft {
         endRoundIfConfirmed()
     }
 
-    /// Whether the round that flies asks this peer with a message of its own. (Every append carries the round anyway.)
+    /// Whether the current round sends this peer an extra heartbeat. Every append carries the round anyway.
     func isAsked(_ position: Int) -> Bool {
         configuration.isVoter(progress[position].peer) && (reads.askedAll || progress[position].isNeeded)
     }
@@ -108,15 +106,15 @@ extension Raft {
         }
     }
 
-    // MARK: Ends
+    // MARK: Failing requests
 
-    /// The leader that was asked leads no more, or can't be reached: nothing will come of it.
+    /// Fails the requests that were forwarded to a leader that is now deposed or unreachable.
     mutating func failForwardedReads() {
         pending.failedReads.append(contentsOf: reads.forwarded)
         reads.forwarded.removeAll(keepingCapacity: true)
     }
 
-    /// The leadership ends: fails the requests of this member. Other members learn of it by the next term or leader.
+    /// Fails this member's requests when its leadership ends. Other members fail theirs when they see the next term or leader.
     mutating func failOwnReads() {
         if reads.isFlying { meets("readsOfDeposedLeader") }
         for request in reads.flying where request.origin == options.id { pending.failedReads.append(request.id) }
@@ -126,7 +124,7 @@ extension Raft {
         reads.isFlying = false
     }
 
-    /// A channel was lost: its requests will be made again, and what it was asked to confirm is asked anew.
+    /// A link was lost. The peer will repeat its requests, and the leader asks again for the pending confirmation.
     mutating func forgetReads(of peer: NodeID, _ position: Int) {
         reads.flying.removeAll { $0.origin == peer }
         reads.gathering.removeAll { $0.origin == peer }

@@ -1,9 +1,9 @@
 import Base
 
-/// Messages: terms first (paper, Figure 2, "rules for servers"), then by kind.
+/// Incoming messages: the term is handled first (paper, Figure 2, "rules for servers"), then the kind of message.
 extension Raft {
-    /// A message has come from a peer. One that no `Raft` can have sent (`isWellFormed`) is passed over; one that breaks
-    /// the protocol (a second leader in a term, a committed entry replaced) stops the process: going on would lose data.
+    /// Handles a message from a peer. A malformed message (`isWellFormed`) is ignored. One that violates the protocol, such as a
+    /// second leader in a term or a replaced committed entry, stops the process, because continuing would lose data.
     package mutating func receive(_ message: Message, now: Now, random: UInt64) {
         advance(now, random: random)
         check(message.to == options.id, "a message reaches whom it is for")
@@ -13,7 +13,7 @@ extension Raft {
             return
         }
         if message.term > term {
-            // Whoever is in the group says so too; a member that was removed must not end a leadership.
+            // A removed member must not depose the leader. If the term is real, a current member will report it too.
             if message.body.isAnswer, position(of: message.from) == nil { return }
             guard enter(message) else { return }
         } else if message.term < term {
@@ -34,10 +34,10 @@ extension Raft {
         }
     }
 
-    /// Terms and indexes beyond this are never reached, and would overflow what is added to them.
+    /// Real terms and indexes never get this large. Larger values could overflow in later arithmetic.
     static let numberMax: UInt64 = 1 << 62
 
-    /// Whether a message can have been sent by a member at all, whatever the state of the group.
+    /// Whether a correct member could have sent this message in any state of the group.
     static func isWellFormed(_ message: Message) -> Bool {
         guard message.term.rawValue <= numberMax else { return false }
         switch message.body {
@@ -62,12 +62,12 @@ extension Raft {
         }
     }
 
-    /// Takes a newer term from a message, where its kind allows it. False when the message is to be passed over.
+    /// Adopts a message's newer term, if its kind allows that. Returns false if the message is to be ignored.
     private mutating func enter(_ message: Message) -> Bool {
         check(message.term > term, "only a newer term is entered")
         switch message.body {
         case .preVoteRequest, .preVoteResponse(granted: true):
-            // A term that somebody would campaign in, and perhaps never will.
+            // A pre-vote's term is only hypothetical.
             return true
         case .voteRequest(let request) where ignores(request, from: message.from):
             meets("voteRequestIgnored")
@@ -81,8 +81,8 @@ extension Raft {
         return true
     }
 
-    /// Answers a message of an older term, where its sender has to learn of this one. A leader that is answered so steps
-    /// down; without that, a member whose term ran ahead could never come back under PreVote and CheckQuorum.
+    /// Responds to a message of an older term, so that its sender learns the current term. A stale leader then steps down.
+    /// Without this, a member whose term ran ahead could never rejoin under PreVote and CheckQuorum.
     private mutating func answerStale(_ message: Message) {
         switch message.body {
         case .preVoteRequest:
@@ -149,7 +149,7 @@ extension Raft {
         }
     }
 
-    /// The leader of this term speaks: follow it. False when that can't be.
+    /// Follows the leader of the current term. Returns false if this member is itself the leader.
     private mutating func follow(_ peer: NodeID) -> Bool {
         checkSafety(role != .leader, "a term has one leader")
         checkSafety(leader == nil || leader == peer, "the leader of a term does not change")

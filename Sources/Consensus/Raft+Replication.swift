@@ -16,11 +16,11 @@ extension Raft {
         return index
     }
 
-    /// Commits what a quorum has on disk, when it is of this term: then everything before it is committed too, and no
-    /// later leader can lack it (paper, section 5.4.2 and Figure 8).
+    /// Commits the highest entry that is durable on a quorum, if it is of the current term. That also commits all earlier
+    /// entries, and every later leader will have them (paper, section 5.4.2 and Figure 8).
     mutating func advanceCommit() {
         check(role == .leader, "only a leader counts copies")
-        // The closure holds on to single values: with `self` in it, the whole member would be copied for each entry.
+        // Capture single values: capturing `self` would copy the whole struct for each entry.
         let (id, durable, peers) = (options.id, durableIndex, progress)
         let index = configuration.quorumIndex { node in
             if node == id { return durable }
@@ -38,7 +38,7 @@ extension Raft {
 
     // MARK: Sending
 
-    /// Sends what each peer is due, at the end of a turn.
+    /// Sends each peer its pending messages, at the end of a turn.
     mutating func sendToPeers() {
         chooseNeeded()
         noteUnsent()
@@ -47,8 +47,9 @@ extension Raft {
         for position in progress.indices { sendWithoutEntries(to: position) }
     }
 
-    /// Who has no vote does not campaign, and yet refuses its vote to a candidate that counts on it and has an older log. So it gets no entry that
-    /// could make its log newer than those of a majority: not its own removal, and nothing of a leader that has not committed yet.
+    /// A non-voter does not campaign, but it still refuses its vote to a candidate that needs it and has an older log. So it must
+    /// not get an entry that could make its log newer than a quorum's: neither its own removal, nor any entry from a leader that
+    /// has not committed yet.
     func getsNoEntries(_ position: Int) -> Bool {
         if progress[position].isLeaving { return true }
         return !canServe && !configuration.isVoter(progress[position].peer)
@@ -81,7 +82,7 @@ extension Raft {
         }
     }
 
-    /// What has to be said and did not ride on an append: a read round, a commit index.
+    /// Sends the read round and the commit index if no append has carried them.
     private mutating func sendWithoutEntries(to position: Int) {
         if progress[position].wantsCommit {
             if progress[position].commitSent >= commitIndex {
@@ -89,14 +90,14 @@ extension Raft {
             } else if progress[position].isProven, progress[position].matchIndex >= commitIndex {
                 sendHeartbeat(to: position)
             } else if progress[position].state == .replicate, progress[position].nextIndex > commitIndex {
-                // The entries are on their way: on one channel the commit index arrives after them.
+                // The entries are in flight. The link is ordered, so the commit index arrives after them.
                 sendAppend(to: position, [])
             }
         }
         if reads.isFlying, progress[position].roundSent < reads.round, isAsked(position) { sendHeartbeat(to: position) }
     }
 
-    /// Asks where the logs meet, with the entries that would come next as far as they are small and at hand.
+    /// Probes for the match index. The probe includes the next entries if they are small and cached.
     mutating func sendProbe(to position: Int, bytesMax: Int) {
         let next = progress[position].nextIndex
         guard next > log.baseIndex else {
@@ -137,7 +138,8 @@ extension Raft {
     }
 
     mutating func sendHeartbeat(to position: Int) {
-        // A peer that comes back with an older copy may have other entries there; it says so with its first answer, which may still be on its way.
+        // A peer that restarted from an older copy may have different entries at the match index. Its first response reports
+        // that, but may not have arrived yet.
         let known = progress[position].isProven ? min(commitIndex, progress[position].matchIndex) : .zero
         send(.heartbeat(.init(commitIndex: known, readRound: roundFor(position))), to: progress[position].peer)
         progress[position].lastSent = clock
@@ -159,14 +161,14 @@ extension Raft {
         if progress[position].commitSent >= commitIndex { progress[position].wantsCommit = false }
     }
 
-    /// Makes `peer` learn the commit index of this drain at once instead of with the next append or heartbeat. For a node
-    /// whose own proposals were just committed. Does nothing on a member that does not lead.
+    /// Sends `peer` the commit index in this drain instead of with the next append or heartbeat. Used for a node whose own
+    /// proposals were just committed. Does nothing on a follower.
     package mutating func announceCommit(to peer: NodeID) {
         guard role == .leader, let position = position(of: peer) else { return }
         progress[position].wantsCommit = true
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     mutating func receiveAppendResponse(_ outcome: Message.AppendResponse.Outcome, from position: Int) {
         switch outcome {
@@ -181,14 +183,14 @@ extension Raft {
         }
     }
 
-    /// Steps back to where the logs may meet: not beyond the follower's hint, and not where this log's term is newer than
-    /// the hint's. So each answer passes over a whole term on one side (paper, end of section 5.3).
+    /// Moves `nextIndex` back to where the logs may match: no later than the follower's hint, and not to an entry whose term is
+    /// newer than the hint's. Each rejection thus skips a whole term on one side (paper, end of section 5.3).
     private mutating func receiveRejection(
         _ position: Int, previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term
     ) {
         let peer = progress[position]
-        // An answer to a message of before: what matches, matches. (A peer whose disk lost what it acknowledged
-        // says so first: `Raft+Returning`.)
+        // Ignore a stale rejection: the match index never decreases. A peer that lost acknowledged entries reports that first
+        // (`Raft+Returning`).
         guard previousIndex > peer.matchIndex else { return }
         if previousIndex <= log.baseIndex {
             sendInstall(to: position)
@@ -200,9 +202,9 @@ extension Raft {
         case .replicate: break
         }
         let limit = min(hintIndex, previousIndex.previous)
-        let meeting = log.lastIndex(notAfter: limit, termAtMost: hintTerm)
+        let possibleMatch = log.lastIndex(notAfter: limit, termAtMost: hintTerm)
         progress[position].becomeProbe()
-        progress[position].nextIndex = max(peer.matchIndex, meeting).next
+        progress[position].nextIndex = max(peer.matchIndex, possibleMatch).next
         check(progress[position].nextIndex <= previousIndex, "a rejection moves the next index back")
     }
 
@@ -213,7 +215,7 @@ extension Raft {
             progress[position].matchIndex = max(progress[position].matchIndex, index)
         }
         progress[position].becomeProbe()
-        // After a failure not at once again, but with the next look after lost messages.
+        // After a failure, wait for the resend timeout before retrying.
         if !succeeded { progress[position].probeSentAt = clock }
     }
 
@@ -241,7 +243,7 @@ extension Raft {
         sendAppend(to: position, entries)
     }
 
-    /// The entries that `effects.loads` asked for can't be read now. Asked again later.
+    /// The entries that `effects.loads` asked for cannot be read now. The load is retried later.
     package mutating func loadFailed(for peer: NodeID) {
         meets("loadFailed")
         guard let position = position(of: peer) else { return }
@@ -260,12 +262,12 @@ extension Raft {
         checkQuorum()
         guard role == .leader else { return }
         leaderCheckAt = clock + options.heartbeatInterval
-        for position in progress.indices { lookAfter(position) }
+        for position in progress.indices { sendHeartbeatOrResend(position) }
         promoteLearners()
     }
 
-    /// Heartbeats, and what was lost without its channel being lost.
-    private mutating func lookAfter(_ position: Int) {
+    /// Sends heartbeats, and resends messages that were lost although the link stayed up.
+    private mutating func sendHeartbeatOrResend(_ position: Int) {
         let peer = progress[position]
         switch peer.state {
         case .probe:
@@ -289,7 +291,7 @@ extension Raft {
         if (clock - peer.lastSent).rawValue * 2 >= options.heartbeatInterval.rawValue { sendHeartbeat(to: position) }
     }
 
-    /// A channel of the leader was lost or opened anew.
+    /// The leader's link to a peer was lost or reopened.
     mutating func leaderLostChannel(to position: Int) {
         check(role == .leader, "a leader's channels are a leader's")
         let peer = progress[position].peer
@@ -301,13 +303,14 @@ extension Raft {
         if transfer?.target == peer { transfer = nil }
     }
 
-    /// A follower of this term lives, and can't answer for now. The leader does not step down for its silence, and counts on it for nothing else.
+    /// A follower of this term is alive but too busy to respond. This keeps the leader from stepping down, and counts for nothing
+    /// else.
     package mutating func noteBusy(_ peer: NodeID, now: Now) {
         advance(now)
         if role == .leader, let position = position(of: peer) { progress[position].lastBusy = clock }
     }
 
-    /// Connected, and heard of within an election timeout.
+    /// Whether the peer is connected and was heard within an election timeout.
     func isActive(_ peer: Progress) -> Bool {
         peer.isConnected && clock - peer.lastHeard < options.electionTimeoutMax
     }

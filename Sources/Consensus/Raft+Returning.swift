@@ -1,29 +1,31 @@
 import Base
 
-/// Members that came back with less than they had: with an emptied directory, an older copy, or without the end of their log.
+/// Resyncing a member that lost data: its directory was wiped, replaced by an older copy, or lost the end of its log.
 ///
-/// Such a member may have promised what it no longer knows: its vote, or that it keeps an entry which was committed with its copy.
-/// So it is *returning*. It neither votes nor campaigns, and the leader sends it everything and counts it for nothing: not for a
-/// commit, a read or its own quorum. It is whole again when an entry that the leader appended *after* it heard of the return is
-/// committed (without it) and durable here. Why that is enough:
+/// Such a member may have forgotten a vote, or an entry that was committed with its acknowledgement. While it resyncs
+/// (`isReturning`), it neither votes nor campaigns. The leader replicates to it but does not count it toward commits, reads or
+/// CheckQuorum. The member is healthy again once an entry that the leader appended *after* learning of the loss is committed
+/// without it and is durable on it. This is safe for three reasons:
 ///
-/// 1. What was committed with the forgotten copy was in the logs of the others of that quorum. The leader was elected by a quorum that
-///    this member did not mislead, so it has it all, and its log up to that entry is now here.
-/// 2. A candidate of a newer term, to which the forgotten vote may still be on its way, was in that term before the return. So it
-///    acknowledged nothing of this leader afterwards and lacks the entry; any quorum that would elect it needs a voter that has the
-///    entry, and that one refuses.
-/// 3. In the leader's own term the member takes the leader for the one it voted for, so that it votes for nobody else.
+/// 1. An entry that was committed with the lost copy was also in the logs of the rest of that quorum. The leader was elected by a
+///    quorum that this member did not mislead, so it has the entry, and the member now has the leader's log up to the new entry.
+/// 2. A forgotten vote may still be in flight to a candidate of a newer term. That candidate was in its term before the member
+///    came back, so it acknowledged nothing from this leader afterwards and lacks the new entry. Any quorum that could elect it
+///    includes a voter that has the entry and refuses.
+/// 3. In the leader's own term, the member records a vote for the leader, so it cannot vote for another candidate.
 extension Raft {
-    /// Others remember more of this member than it knows itself. Call it before anything is sent to whoever said so.
+    /// Starts resyncing, because a peer remembers more about this member than it does itself. Call this before sending anything
+    /// to that peer.
     ///
-    /// - Parameter vote: a vote of this member that was remembered, if it is of a term that it doesn't know.
+    /// - Parameter vote: a vote of this member that the peer remembers, if it is from a term that this member does not know.
     package mutating func cameBackWithLess(vote: (candidate: NodeID, term: Term)?, now: Now) {
         advance(now)
         if let vote { restore(vote.candidate, in: vote.term) }
         if isReturning { return }
         isReturning = true
         becomeFollower(term: term, leader: nil)
-        // Neither a vote that waits for the disk nor one that is about to leave, nor the news that all was well.
+        // Drop granted votes, whether they wait for the disk or are about to be sent, and any pending notice that resyncing has
+        // ended.
         promises.removeAll { if case .voteResponse = $0.message.body { true } else { false } }
         pending.messages.removeAll { $0.body == .voteResponse(granted: true) }
         pending.isWholeAgain = false
@@ -38,14 +40,14 @@ extension Raft {
         vote = candidate
     }
 
-    /// A channel to `peer` is open: a member that is returning says so before anything else.
+    /// On a new link, a resyncing member reports that fact before any other message.
     mutating func sayStanding(to peer: NodeID) {
         guard isReturning else { return }
         pending.messages.insert(Message(from: options.id, to: peer, term: term, body: .standing(isReturning: true)), at: 0)
     }
 
-    /// A new channel to `peer`: as far as this member knows it is whole. If it is not, it says so before anything else on this channel, so only
-    /// what it acknowledges from now on may count.
+    /// On a new link, assume that the peer is healthy. A resyncing peer says otherwise in its first message, so only what it
+    /// acknowledges from now on may count.
     mutating func forgetStanding(of position: Int) {
         guard progress[position].isReturning else { return }
         progress[position].isReturning = false
@@ -54,23 +56,23 @@ extension Raft {
         if role == .leader { progress[position].forget(lastIndex: log.lastIndex) }
     }
 
-    // MARK: Who has not met the others yet
+    // MARK: Before the peers have been contacted
 
-    /// This member has not heard yet whether it forgot anything. Until `endReserve` it neither votes nor campaigns, and acknowledges nothing: the leader
-    /// that it hears may be one that it had left for a newer term. Both end by themselves at their instants.
+    /// This member does not know yet whether it lost data. Until `endReserve` or the given deadlines, it does not vote, campaign
+    /// or acknowledge. The leader that it hears could be one that it had already left for a newer term.
     package mutating func reserve(votesUntil: Instant, acknowledgementsUntil: Instant) {
         (voteReservedUntil, silentUntil) = (votesUntil, acknowledgementsUntil)
     }
 
-    /// It has met everybody, or got its state from them.
+    /// The member has contacted all peers, or has resynced from them.
     package mutating func endReserve() {
         (voteReservedUntil, silentUntil) = (Instant(nanoseconds: 0), Instant(nanoseconds: 0))
     }
 
-    /// Whether it may confirm anything to a leader now. Who is known to be returning does: it is counted for nothing.
+    /// Whether this member may acknowledge anything. A resyncing member may, because the leader does not count it.
     var mayAcknowledge: Bool { isReturning || clock >= silentUntil }
 
-    /// Acknowledges what it could not before. It was said to the leader that it still follows, in the same term.
+    /// Sends the acknowledgement that was withheld. It is for the current leader and term, because a change of either clears it.
     mutating func acknowledgeWithheld() {
         guard mayAcknowledge, let index = withheld else { return }
         withheld = nil
@@ -78,15 +80,15 @@ extension Raft {
         promise(.appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)), to: leader, through: index)
     }
 
-    /// Whether nothing but `endReserve` gives this member its vote.
+    /// Whether this member cannot vote until `endReserve` is called, however long that takes.
     package var awaitsAllMembers: Bool { voteReservedUntil == .never }
 
     /// Whether this member may vote and campaign now.
     var mayVote: Bool { !isReturning && clock >= voteReservedUntil }
 
-    // MARK: The others
+    // MARK: Resyncing peers
 
-    /// What a member says of itself holds whatever the term of its message.
+    /// A peer's report about its own data loss is valid regardless of the message's term.
     mutating func receiveStanding(isReturning: Bool, from position: Int) {
         guard progress[position].isReturning != isReturning || isReturning else { return }
         progress[position].isReturning = isReturning
@@ -100,12 +102,12 @@ extension Raft {
         }
     }
 
-    /// At the beginning of a leadership: its first entry is the one that a returning member has to get.
+    /// A new leader uses its first entry as the one that resyncing peers must reach.
     mutating func beginReadmissions() {
         for position in progress.indices where progress[position].isReturning { progress[position].readmissionIndex = termStart }
     }
 
-    /// Tells returning members that have all they need.
+    /// Tells the resyncing peers that have caught up that they are healthy again.
     mutating func readmit() {
         check(role == .leader, "only a leader takes members back")
         for position in progress.indices {
@@ -116,7 +118,7 @@ extension Raft {
         }
     }
 
-    /// The leader has taken this member back.
+    /// The leader reports that this member has finished resyncing.
     mutating func receiveReadmission(_ index: LogIndex, from leader: NodeID) {
         check(role == .follower && self.leader == leader, "a leader's message is received as one")
         guard isReturning, index <= durableIndex, log.term(at: index) == term || index <= log.baseIndex else { return }

@@ -1,9 +1,9 @@
 import Base
 
-/// State for the owner.
+/// Read-only state for the caller.
 extension Raft {
     package var lastIndex: LogIndex { log.lastIndex }
-    /// What the log begins after.
+    /// The index just before the first entry of the log.
     package var baseIndex: LogIndex { log.baseIndex }
     package var lastTerm: Term { log.lastTerm }
     /// The oldest entry in memory; `lastIndex + 1` when there is none.
@@ -25,8 +25,7 @@ extension Raft {
         }
     }
 
-    /// When `tick` must be called at the latest (and `drain` after it). Never in the past for long: what is due is done
-    /// by one `tick` and `drain`.
+    /// When the caller must next call `tick` and `drain`. One such pair handles everything that is due.
     package var nextDeadline: Instant {
         guard role == .leader else { return withheld == nil ? electionDeadline : min(electionDeadline, silentUntil) }
         var deadline = leaderCheckAt
@@ -34,7 +33,7 @@ extension Raft {
         if reads.isFlying, !reads.askedAll { deadline = min(deadline, reads.askAllAt) }
         for peer in progress {
             if let due = gatherDeadline(of: peer) { deadline = min(deadline, due) }
-            // Then another voter takes its place: until then the owner may hold entries back for its window.
+            // When the peer becomes late, another voter replaces it. Until then the caller may hold entries back for its window.
             if options.thrifty, peer.isNeeded, peer.lateAt > clock { deadline = min(deadline, peer.lateAt) }
         }
         return deadline

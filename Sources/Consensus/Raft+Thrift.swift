@@ -1,17 +1,15 @@
 import Base
 
-/// Which voters get each append at once, and which get theirs gathered.
+/// Thrifty replication: decides which voters get each append immediately and which get batches.
 ///
-/// A majority commits; the copies beyond it are for the day when a member fails. On an idle-healthy group each of them
-/// costs as much as the copies that count: a frame, a wake-up, a sync for every batch. So the leader prefers as many
-/// voters as a majority needs beside itself, and gathers for the others: `thriftyGather` frames' worth, or `thriftyDelay`
-/// at the most. When a preferred voter falls behind its own pace, is silent or disconnected, it goes to the end of the
-/// list and the next one moves up, with everything that was gathered for it, in the same turn. What is committed is on
-/// a majority of disks as ever; only which majority answers first is chosen.
+/// A commit needs only a quorum. The other replicas matter only when a member fails, but in a healthy group each costs as much as
+/// a needed one: a frame, a wake-up and an fsync per batch. So the leader prefers just enough voters for a quorum, and batches
+/// entries for the others, for up to `thriftyGather` frames or `thriftyDelay`. When a preferred voter is slower than usual,
+/// silent or disconnected, it moves to the end of the list. The next voter takes its place and gets its batched entries in the
+/// same turn. A commit still requires a quorum of disks; this only chooses which quorum responds first.
 extension Raft {
-    /// Whether an entry appended now could leave for none of the voters that the next commit needs: each has all the appends
-    /// in flight that it may have. What is in flight is answered, or late, which makes another voter needed (`chooseNeeded`).
-    /// Nil when there is no such voter: this member is a majority by itself.
+    /// Whether every voter that the next commit needs has a full window, so a new entry could not be sent yet. Their appends will
+    /// be acknowledged or become late, and then `chooseNeeded` picks another voter. Nil if this member is a quorum by itself.
     package var isWindowFull: Bool? {
         var isFull: Bool?
         for peer in progress where peer.isNeeded && configuration.isVoter(peer.peer) {
@@ -21,7 +19,8 @@ extension Raft {
         return isFull
     }
 
-    /// Puts the voters in order at the beginning of a leadership: those that voted for this leader are surely alive.
+    /// Ranks the voters when a leadership starts. Those that voted for this leader come first, because they are known to be
+    /// alive.
     mutating func rankVoters() {
         rankVoters(first: progress.filter { $0.answer == true }.map(\.peer))
         framesToNeeded = 0
@@ -34,7 +33,7 @@ extension Raft {
         preference += voters.filter { !preference.contains($0) }
     }
 
-    /// Decides for this turn who is needed.
+    /// Chooses the needed peers for this turn.
     mutating func chooseNeeded() {
         let isThrifty = options.thrifty && !configuration.isJoint && configuration.isVoter(options.id)
         let needed = isThrifty ? configuration.voters.count / 2 : preference.count
@@ -70,7 +69,7 @@ extension Raft {
             now: clock, silenceMax: Nanoseconds(options.heartbeatInterval.rawValue * 3))
     }
 
-    /// Notes for whom entries wait now.
+    /// Notes which peers have unsent entries, and since when.
     mutating func noteUnsent() {
         for position in progress.indices {
             if progress[position].nextIndex > log.lastIndex || getsNoEntries(position) {
@@ -82,13 +81,13 @@ extension Raft {
         }
     }
 
-    /// A frame with entries has gone to a peer.
+    /// Counts a frame with entries that was sent to a peer.
     mutating func noteFrame(to position: Int) {
         if progress[position].isNeeded { framesToNeeded += 1 }
         if progress[position].nextIndex > log.lastIndex { progress[position].unsentSince = nil }
     }
 
-    /// Whether what waits for a peer is to leave in this turn, its window allowing.
+    /// Whether a peer's unsent entries must be sent in this turn, if its window allows.
     func mustSendNow(_ position: Int) -> Bool {
         if progress[position].isNeeded || progress[position].wantsCommit { return true }
         guard let since = progress[position].unsentSince else { return true }
@@ -97,7 +96,7 @@ extension Raft {
             || frames >= UInt64(options.thriftyGather * max(configuration.voters.count / 2, 1))
     }
 
-    /// When what is gathered for a peer leaves at the latest; nil when time does not decide it.
+    /// When a peer's batched entries must be sent at the latest. Nil if they do not wait for a timer.
     func gatherDeadline(of peer: Progress) -> Instant? {
         guard let since = peer.unsentSince, !peer.isNeeded, peer.state == .replicate, !peer.isLoading,
             peer.inFlight.count < options.inFlightMax

@@ -4,14 +4,14 @@ import Base
 extension Raft {
     struct Transfer: Sendable {
         var target: NodeID
-        /// When it is given up, and proposals are taken again.
+        /// When the transfer is abandoned and proposals are accepted again.
         var deadline: Instant
         /// The target was told to campaign.
         var isTold = false
     }
 
-    /// Hands leadership to `target`, or to the peer that is best prepared (thesis, section 3.10). Until it is done or
-    /// given up, `propose` answers `.transferring`.
+    /// Transfers the leadership to `target`, or to the most up-to-date voter (thesis, section 3.10). Until the transfer completes
+    /// or times out, `propose` returns `.transferring`.
     package mutating func transferLeadership(to target: NodeID?, now: Now) -> TransferOutcome {
         advance(now)
         guard role == .leader else { return .notLeader(hint: leader) }
@@ -22,7 +22,7 @@ extension Raft {
         return .started(chosen)
     }
 
-    /// The voter that was asked for, or the one that lacks the least, if it can be expected to take over.
+    /// The requested voter, or the most up-to-date one, provided that it can be expected to take over.
     private func transferCandidate(_ target: NodeID?) -> NodeID? {
         var best: Progress?
         for peer in progress where configuration.voters.contains(peer.peer) && isActive(peer) {
@@ -32,7 +32,7 @@ extension Raft {
         return best?.peer
     }
 
-    /// Tells the target to campaign, once it has everything.
+    /// Tells the target to campaign once it has the whole log.
     mutating func advanceTransfer() {
         guard let transfer, !transfer.isTold, let position = position(of: transfer.target) else { return }
         check(role == .leader, "only a leader hands leadership on")
@@ -48,7 +48,7 @@ extension Raft {
         self.transfer = nil
     }
 
-    /// The leader wants this member to take over, and made sure that it has everything.
+    /// The leader asks this member to take over, and has made sure that it has the whole log.
     mutating func receiveTimeoutNow() {
         guard role != .leader, configuration.isVoter(options.id), mayVote else { return }
         becomeCandidate(isTransfer: true)

@@ -1,19 +1,19 @@
 import Base
 
-/// One member of one group. A value without any reference to the outside: call it, then `drain` its effects.
+/// One member of a Raft group. It is a value without references to the outside: call its methods, then `drain` the effects.
 ///
-/// Every call with a `now` moves the member's time forward; time that goes back is taken as standing still. `random` is
-/// 64 fresh random bits; one draw per call is enough.
+/// Every call with `now` advances the member's clock. An earlier time leaves the clock unchanged. `random` is 64 fresh random
+/// bits; one draw per call is enough.
 package struct Raft: Sendable {
     package let options: RaftOptions
-    /// Who is in the group: as the newest entry of the log says that changes it (`Raft+Membership`).
+    /// The newest configuration in the log (`Raft+Membership`).
     package internal(set) var configuration: Configuration
     var configurations: ConfigurationHistory
 
     // MARK: Persistent state (paper, Figure 2)
     /// The newest term that this member knows of. Never goes back.
     package internal(set) var term: Term
-    /// Who got this member's vote in `term`.
+    /// The candidate that this member voted for in `term`.
     package internal(set) var vote: NodeID?
     package internal(set) var log: RaftLog
 
@@ -23,14 +23,14 @@ package struct Raft: Sendable {
     package internal(set) var leader: NodeID?
     /// Known to be committed. Never goes back, never beyond `lastIndex`.
     package internal(set) var commitIndex: LogIndex
-    /// What the owner reported as applied.
+    /// The last entry that the caller reported as applied.
     package internal(set) var appliedIndex: LogIndex
-    /// What was handed out as committed: between `appliedIndex` and `commitIndex`.
+    /// The last entry that was returned in `effects.committed`. Lies between `appliedIndex` and `commitIndex`.
     var handedIndex: LogIndex
     /// The other members, by id, and those whose removal is not applied yet.
     var progress: [Progress]
 
-    // MARK: Time and chance, as given last
+    // MARK: The latest time and random bits from the caller
     var clock: Instant
     var wall: WallTime
     var random: UInt64
@@ -39,28 +39,28 @@ package struct Raft: Sendable {
     var electionDeadline: Instant
     /// When the known leader was heard last.
     var leaderHeard: Instant
-    /// The channel to the known leader is gone, and it was not heard since.
+    /// The link to the known leader was lost, and the leader has not been heard since.
     var leaderChannelLost = false
-    /// Short election delays that are left, since a leader's channel was lost (2, 1, then 0: the usual timeout).
+    /// How many shortened election delays remain after the leader's link was lost: 2, 1, then 0 for the normal timeout.
     var urgency = 0
     /// This member's vote for itself is durable and counts.
     var selfAnswer = false
-    /// Who has voted for this member in `term`, while it already asks for pre-votes for the next one; nil otherwise.
+    /// The members that voted for this one in `term`, kept while it already asks for pre-votes for the next term. Otherwise nil.
     var votesSoFar: [NodeID]?
-    /// The campaign was asked for by the leader.
+    /// The leader asked for this campaign.
     var isTransferCampaign = false
-    /// It came back with less than it had (`Raft+Returning`).
+    /// This member lost data and is resyncing (`Raft+Returning`).
     package internal(set) var isReturning: Bool
     var voteReservedUntil = Instant(nanoseconds: 0)
-    /// Until then what it acknowledges to the leader is kept in `withheld`: how far its log is the leader's.
+    /// Until this time, acknowledgements are not sent. `withheld` keeps the highest index that would have been acknowledged.
     var silentUntil = Instant(nanoseconds: 0)
     var withheld: LogIndex?
-    /// So many terms are passed over by this member's first campaign. An owner whose disk may have forgotten a term that this member led draws
-    /// it, so that no term is led twice with different entries: logs that share index and term would be taken for equal.
+    /// How many terms this member's first campaign skips. If the disk may have lost a term that this member led, the caller picks
+    /// a random number. Otherwise the member could lead that term again with different entries, which would break Log Matching.
     package var termsPassedOver: UInt64 = 0
 
     // MARK: Durability (`Raft+Persistence`)
-    /// As handed out for writing last.
+    /// The hard state of the latest write.
     var savedHardState: HardState
     /// The last entry of the log that was handed out for writing.
     var writtenIndex: LogIndex
@@ -68,7 +68,7 @@ package struct Raft: Sendable {
     var lastSequence: UInt64 = 0
     var durableSequence: UInt64 = 0
     var hardStateSequence: UInt64 = 0
-    /// When that one was handed out.
+    /// When the write `hardStateSequence` was handed out.
     var hardStateWrittenAt = Instant(nanoseconds: 0)
     /// Writes handed out and not yet durable, oldest first.
     var writes: [Write] = []
@@ -79,10 +79,10 @@ package struct Raft: Sendable {
     // MARK: Leadership
     /// The first entry of this leadership.
     package internal(set) var termStart = LogIndex.zero
-    /// Leads, and an entry of its own term has committed: it knows what is committed (docs/design.md, 4.4). Stored, as the owner asks several
-    /// times a turn, and a computed property would have the whole member copied for each.
+    /// This member leads and has committed an entry of its own term, so it knows the commit index (docs/design.md, 4.4). Stored,
+    /// because the caller reads it several times per turn and a computed property would copy the whole struct each time.
     package internal(set) var canServe = false
-    /// When quorum, heartbeats and lost messages are looked after next.
+    /// When the leader next checks its quorum, heartbeats and lost messages.
     var leaderCheckAt = Instant.never
     /// Payload bytes of the entries above `commitIndex`.
     var uncommittedBytes = 0
@@ -90,7 +90,7 @@ package struct Raft: Sendable {
     var preference: [Int] = []
     /// Appends with entries that went to needed peers.
     var framesToNeeded: UInt64 = 0
-    /// The leadership is on its way to another member.
+    /// The leadership transfer in progress.
     var transfer: Transfer?
 
     // MARK: Reads (`Raft+Read`)
@@ -99,11 +99,11 @@ package struct Raft: Sendable {
     /// What the next `drain` hands out.
     var pending = RaftEffects()
 
-    /// A member as recovery found it: a follower that knows no leader.
+    /// Creates a member from its recovered state, as a follower without a known leader.
     ///
     /// - Parameters:
-    ///   - configuration: who was in the group before all that `recovered.configurations` has; this member itself may be missing from it.
-    ///   - recovered: what was on disk. `recovered.tail` must reach back to `recovered.appliedIndex + 1`.
+    ///   - configuration: the membership before all of `recovered.configurations`. It need not include this member.
+    ///   - recovered: the state on disk. `recovered.tail` must reach back to `recovered.appliedIndex + 1`.
     package init(
         options: RaftOptions, configuration: Configuration, recovered: RecoveredState, now: Now, random: UInt64
     ) {
@@ -142,8 +142,8 @@ package struct Raft: Sendable {
 
     // MARK: Calls
 
-    /// Time has passed: timers that are due fire. The owner calls it when `nextDeadline` is reached (sooner or later
-    /// does no harm), best *after* the messages that are at hand: they may be what a timer waits for.
+    /// Fires the timers that are due. Call it at `nextDeadline`; earlier or later is harmless. It is best called *after* the
+    /// received messages, which may reset a timer.
     package mutating func tick(now: Now, random: UInt64) {
         advance(now, random: random)
         if role == .leader {
@@ -153,7 +153,7 @@ package struct Raft: Sendable {
         }
     }
 
-    /// Appends a command to the log, on the leader. The entry leaves with the next `drain`.
+    /// Appends a command to the leader's log. The next `drain` sends and writes it.
     package mutating func propose(_ payload: [UInt8], now: Now) -> ProposeOutcome {
         advance(now)
         guard role == .leader else { return .notLeader(hint: leader) }
@@ -170,14 +170,14 @@ package struct Raft: Sendable {
         if configurations.settle(through: index) { followConfigurations() }
     }
 
-    /// The channel to `peer` was lost (`isConnected` false), or is open anew (true): what was in flight on the old one is
-    /// forgotten.
+    /// Reports that the link to `peer` was lost (`isConnected` is false) or reopened. Messages in flight on the old link count as
+    /// lost.
     ///
     /// A follower that loses its leader's channel campaigns after 5 to 30 ms, by PreVote; those that still hear the leader
     /// refuse it.
     package mutating func peerReset(_ peer: NodeID, isConnected: Bool, now: Now, random: UInt64) {
         advance(now, random: random)
-        // A leader that this member's log does not know yet has to hear it, too.
+        // A leader that is not in this member's configuration yet must be told too.
         if isConnected { sayStanding(to: peer) }
         guard let position = position(of: peer) else { return }
         progress[position].isConnected = isConnected
@@ -194,8 +194,8 @@ package struct Raft: Sendable {
         }
     }
 
-    /// Moves all that is to be done into `effects`, which is emptied first (its memory is kept). Batches close here: one
-    /// append per peer, one read round, one write.
+    /// Moves the pending effects into `effects`, which is emptied first but keeps its capacity. This closes the batches: one
+    /// append per peer, one read round and one write.
     package mutating func drain(into effects: inout RaftEffects) {
         if withheld != nil { acknowledgeWithheld() }
         if role == .leader {
@@ -211,7 +211,7 @@ package struct Raft: Sendable {
         swap(&effects, &pending)
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private mutating func evictEntries() {
         var done = min(appliedIndex, durableIndex)
@@ -220,7 +220,7 @@ package struct Raft: Sendable {
         log.evict(through: done, bytesMax: options.spareCacheBytesMax)
     }
 
-    /// Takes the time as it is given; it never goes back.
+    /// Advances the clock, which never goes back.
     mutating func advance(_ now: Now) {
         clock = max(clock, now.instant)
         wall = now.wall
@@ -261,7 +261,7 @@ package struct Raft: Sendable {
         commitIndex = index
     }
 
-    /// Hands out what became committed. Entries above `durableIndex` among them are durable on a quorum elsewhere.
+    /// Hands out the newly committed entries. Those above `durableIndex` are durable on a quorum of other members.
     private mutating func emitCommitted() {
         guard handedIndex < commitIndex else { return }
         guard let entries = log.entries(from: handedIndex.next, through: commitIndex) else {

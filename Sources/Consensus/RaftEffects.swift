@@ -1,40 +1,40 @@
 import Base
 
-/// What a `Raft` asks its owner to do after one or more calls. The owner drains it at the end of its turn with
-/// `Raft.drain(into:)`; the arrays are reused.
+/// The actions that a `Raft` asks its caller to perform. The caller collects them at the end of its turn with
+/// `Raft.drain(into:)`, which reuses the arrays.
 ///
-/// Order that the owner keeps:
-/// 1. `messages` may leave at once, before and while anything is written.
-/// 2. `persist` is written as one unit, after every earlier `persist`, and reported with `Raft.persisted(_:)` when it is
-///    durable. Only then does `Raft` release the messages that had to wait for it (votes and acknowledgements).
-/// 3. `committed` is applied in order, on every node alike.
+/// The caller must keep this order:
+/// 1. `messages` may be sent immediately, before or during any write.
+/// 2. `persist` is written atomically, after every earlier `persist`. The caller reports it with `Raft.persisted(_:)` once it is
+///    durable. Only then does `Raft` release the votes and acknowledgements that depend on it.
+/// 3. `committed` is applied in order.
 package struct RaftEffects: Sendable {
     /// May be sent at once.
     package var messages: [Message] = []
     /// What must become durable, or nil.
     package var persist: Persist?
-    /// Entries newly known to be committed, contiguous. The owner applies them and then calls `Raft.applied(through:)`.
+    /// Newly committed entries, contiguous. The caller applies them and then calls `Raft.applied(through:)`.
     package var committed: [Entry] = []
     /// Reads that may be served once their index is applied.
     package var readable: [ReadGrant] = []
-    /// Reads that can't be granted now (no leader, leadership lost, request lost): the owner asks again when it knows a
-    /// leader. The numbers are the `id`s given to `Raft.requestRead`.
+    /// The ids of read requests that failed because there is no leader, the leadership ended or the request was lost. The caller
+    /// retries them when a leader is known.
     package var failedReads: [UInt64] = []
-    /// Peers whose next entries are no longer in the log cache: the owner reads them from disk and calls
-    /// `Raft.loaded(for:entries:)`, or `Raft.loadFailed(for:)`.
+    /// Peers whose next entries are no longer in the log cache. The caller reads the entries from disk and calls
+    /// `Raft.loaded(for:entries:)` or `Raft.loadFailed(for:)`.
     package var loads: [Load] = []
-    /// State files that the leader has for this member instead of entries: the owner fetches one (any that covers as much) and
-    /// calls `Raft.installed`, or `Raft.installFailed`.
+    /// State files that the leader offers instead of entries. The caller fetches any file that covers as much, and calls
+    /// `Raft.installed` or `Raft.installFailed`.
     package var installs: [Install] = []
     /// Role, term or known leader changed since the last drain.
     package var statusChanged = false
     /// Leadership of this node began in this drain (its empty entry is in `persist`).
     package var becameLeader = false
-    /// `Raft.configuration` or `Raft.peerIDs` changed. Of peers that are new, the owner says by `Raft.peerReset` when their channel is open.
+    /// `Raft.configuration` or `Raft.peerIDs` changed. The caller calls `Raft.peerReset` for each new peer once its link is open.
     package var membersChanged = false
-    /// This member had come back with less than it had, and is whole again. To be written behind `persist`.
+    /// This member has finished resyncing after data loss. The caller writes that fact after `persist`.
     package var isWholeAgain = false
-    /// An entry that is committed here and that the leader does not have. The owner ends: going on would lose data.
+    /// An entry that is committed here but that the leader lacks. The caller must exit, because continuing would lose data.
     package var contradiction: LogIndex?
 
     package init() {}
@@ -57,7 +57,7 @@ package struct RaftEffects: Sendable {
 
     /// One ordered write. In the stream: the hard state first, then the entries.
     package struct Persist: Equatable, Sendable {
-        /// Number of this write, dense from 1 in a run.
+        /// Writes are numbered consecutively from 1 within an incarnation.
         package var sequence: UInt64
         /// The hard state, when it changed.
         package var hardState: HardState?

@@ -1,28 +1,28 @@
 import Base
 
-/// The log of one member: the terms of all of it, as runs, and the newest entries themselves.
+/// One member's log: the terms of all entries, run-length encoded, and a cache of the newest entries.
 ///
-/// Terms are asked for at any index (votes, append checks, rejection hints), entries only near the end; so the first are
-/// kept for the whole log (a run costs 16 bytes and there is one for each leadership) and the second only within a
-/// limit. Older entries are on disk, and come back through `RaftEffects.loads`.
+/// Votes, append checks and rejection hints need the term at any index, so terms are kept for the whole log. That costs 16 bytes
+/// per leadership. Entries are needed only near the end, so their cache is bounded. Older entries are read from disk through
+/// `RaftEffects.loads`.
 package struct RaftLog: Sendable {
-    /// What the log begins after: an entry that a state file covers, zero when there is none. It only moves forward.
+    /// The index just before the first entry. A state file covers it; without one it is zero. It never decreases.
     package private(set) var baseIndex: LogIndex
     package private(set) var baseTerm: Term
     package private(set) var lastIndex: LogIndex
     package private(set) var lastTerm: Term
-    /// Ascending in both; the first begins right after the base.
+    /// Ascending by index and term. The first run starts right after the base.
     package private(set) var runs: [TermRun]
-    /// Bytes that the cached entries cost.
+    /// Memory used by the cached entries.
     package private(set) var cachedBytes = 0
 
-    /// The cached entries are `storage[head...]`. A front that was evicted is cut off when it is the larger half.
+    /// The cached entries are `storage[head...]`. The evicted prefix is removed once it is more than half of the array.
     private var storage: [Entry] = []
     private var head = 0
-    /// The newest slice handed out: the disk and the peers mostly get the same one, and so share one array.
+    /// The latest slice. The disk and the peers usually ask for the same one, so they share one array.
     private var shared: [Entry] = []
 
-    /// What an entry costs in memory beside its payload.
+    /// The memory that an entry uses in addition to its payload.
     static let entryOverheadBytes = 64
 
     init(baseIndex: LogIndex, baseTerm: Term, runs: [TermRun], lastIndex: LogIndex, tail: [Entry]) {
@@ -58,8 +58,8 @@ package struct RaftLog: Sendable {
         return runs[runPosition(of: index)].term
     }
 
-    /// The largest index up to `limit` whose term is at most `term`: where two logs may meet, when the other one has
-    /// `term` at `limit` (paper, end of section 5.3). The base at the least.
+    /// The largest index up to `limit` whose term is at most `term`, or the base. This is where the log may match another log
+    /// that has `term` at `limit` (paper, end of section 5.3).
     package func lastIndex(notAfter limit: LogIndex, termAtMost term: Term) -> LogIndex {
         var end = min(limit, lastIndex)
         guard end > baseIndex else { return baseIndex }
@@ -84,7 +84,7 @@ package struct RaftLog: Sendable {
         return Array(storage[position(of: first)...position(of: last)])
     }
 
-    /// The first of the newest cached entries whose index or term is not the log's.
+    /// Checks the newest `count` cached entries, and returns the first whose index or term disagrees with the log.
     func firstWrongCached(amongLast count: Int) -> LogIndex? {
         let newest = runs.last ?? TermRun(first: lastIndex.next, term: lastTerm)
         for position in max(head, storage.count - count)..<storage.count {
@@ -121,7 +121,7 @@ package struct RaftLog: Sendable {
         check(cachedBytes >= 0, "the cache's size is counted right")
     }
 
-    /// Lets go of the entries through `index`, which a state file covers.
+    /// Discards the entries through `index`, which a state file covers.
     mutating func compact(through index: LogIndex) {
         check(index >= baseIndex && index <= lastIndex, "a log is compacted inside of it")
         guard index > baseIndex, let term = term(at: index) else { return }
@@ -139,7 +139,7 @@ package struct RaftLog: Sendable {
         check(lastIndex > baseIndex || lastTerm == baseTerm, "an empty log ends with its base")
     }
 
-    /// Forgets everything and goes on behind `index`, which a state file covers (paper, Figure 13, step 7).
+    /// Discards the whole log and continues after `index`, which a state file covers (paper, Figure 13, step 7).
     mutating func restart(behind index: LogIndex, term: Term) {
         check(index > baseIndex, "a log begins anew behind its base")
         runs.removeAll()
@@ -177,7 +177,7 @@ package struct RaftLog: Sendable {
         cutFront()
     }
 
-    /// The entries from `first` on whose payloads fit in `bytesMax`, one at the least. `first` must be in memory.
+    /// The entries from `first` on whose payloads fit in `bytesMax`, but at least one. `first` must be cached.
     mutating func slice(from first: LogIndex, bytesMax: Int) -> [Entry] {
         check(first >= firstCachedIndex && first <= lastIndex, "a slice begins in the cache")
         let begin = position(of: first)
@@ -195,12 +195,12 @@ package struct RaftLog: Sendable {
         return shared
     }
 
-    /// Forgets the array that slices shared, so that it holds no memory between turns.
+    /// Releases the shared slice, so that it holds no memory between turns.
     mutating func endSharing() {
         if !shared.isEmpty { shared = [] }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     /// Payload bytes of a cached entry.
     func payloadBytes(at index: LogIndex) -> Int { storage[position(of: index)].payload.count }
@@ -210,7 +210,7 @@ package struct RaftLog: Sendable {
         return storage.count - 1 - Int(lastIndex.rawValue - index.rawValue)
     }
 
-    /// The run that `index` lies in; mostly the last.
+    /// The position of the run that contains `index`. It is usually the last run.
     private func runPosition(of index: LogIndex) -> Int {
         check(index > baseIndex && index <= lastIndex, "a term run is asked for an index of the log")
         var low = 0

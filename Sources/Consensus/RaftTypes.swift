@@ -1,6 +1,6 @@
 import Base
 
-/// What a member is at the moment (paper, Figure 4; the pre-candidate is from thesis, section 9.6).
+/// A member's role (paper, Figure 4; the pre-candidate is from thesis, section 9.6).
 package enum Role: UInt8, Sendable {
     case follower = 0
     /// Asks whether it would win, without raising its term.
@@ -9,25 +9,25 @@ package enum Role: UInt8, Sendable {
     case leader = 3
 }
 
-/// What became of a proposal.
+/// The result of a proposal.
 package enum ProposeOutcome: Equatable, Sendable {
-    /// It is in the leader's log. It may still be lost if the leadership is; it is decided when an entry with this index
-    /// commits: this one, if that entry has this term.
+    /// The entry is in the leader's log, but a leader change may still lose it. It is committed if the entry that commits at this
+    /// index has this term.
     case appended(index: LogIndex, term: Term)
-    /// Not executed: this member does not lead. The hint is the leader that it knows.
+    /// Not appended: this member is not the leader. The hint is the leader that it knows.
     case notLeader(hint: NodeID?)
-    /// Not executed: too many bytes wait for their commit (`RaftOptions.uncommittedBytesMax`).
+    /// Not appended: too many bytes are uncommitted (`RaftOptions.uncommittedBytesMax`).
     case overloaded
-    /// Not executed: leadership is on its way to another member; ask again in a moment.
+    /// Not appended: a leadership transfer is in progress. Retry shortly.
     case transferring
 }
 
-/// What became of a request to hand leadership on.
+/// The result of requesting a leadership transfer.
 package enum TransferOutcome: Equatable, Sendable {
-    /// On its way to this member. It ends when this member learns of a new term, or is given up after an election timeout.
+    /// The transfer to this member has started. It ends when the leader sees a new term, or after an election timeout.
     case started(NodeID)
     case notLeader(hint: NodeID?)
-    /// No voter (or not the one asked for) is connected and was heard of lately.
+    /// No voter, or not the requested one, is connected and was heard recently.
     case noCandidate
     case alreadyInProgress
 }
@@ -45,7 +45,7 @@ package struct TermRun: Equatable, Sendable {
 /// What recovery found on disk for a group.
 package struct RecoveredState: Sendable {
     package var hardState = HardState()
-    /// What the log begins after: the last entry that the newest state file covers, with its term. Zero without one.
+    /// The index and term just before the first entry of the log, which a state file covers. Zero without a state file.
     package var baseIndex = LogIndex.zero
     package var baseTerm = Term.zero
     /// The whole log's terms, ascending; empty when the log has no entry after the base.
@@ -60,7 +60,7 @@ package struct RecoveredState: Sendable {
     package var appliedIndex = LogIndex.zero
     /// The configurations in the log and in the state file before it, ascending.
     package var configurations: [LoggedConfiguration] = []
-    /// The member came back with less than it had, in this run or an earlier one, and was not taken back yet.
+    /// The member lost data, in this or an earlier incarnation, and has not finished resyncing.
     package var isReturning = false
     package init() {}
 }
@@ -73,11 +73,11 @@ package struct PeerStatus: Equatable, Sendable {
     package var matchIndex: LogIndex
     /// The next entry to send.
     package var nextIndex: LogIndex
-    /// Connected, and heard of within the last election timeout.
+    /// The peer is connected and was heard within the last election timeout.
     package var recentActive: Bool
-    /// It came back with less than it had, and is not counted until it was given back its state.
+    /// The peer lost data, and counts toward no quorum until it has resynced.
     package var isReturning = false
-    /// The newest commit index that this leader ever sent to it, whether it arrived or not: the peer can't have applied more of this leader's
-    /// term.
+    /// The highest commit index that this leader ever sent to the peer, whether or not it arrived. The peer cannot have applied
+    /// later entries of this leader's term.
     package var commitTold = LogIndex.zero
 }

@@ -1,30 +1,30 @@
 import Base
 
-/// Read requests on their way (thesis, section 6.4).
+/// Pending read index requests (thesis, section 6.4).
 struct ReadQueue: Sendable {
-    /// Who asked, under which number.
+    /// The requesting member and its id for the request.
     struct Request: Sendable {
         var id: UInt64
         var origin: NodeID
     }
 
     // MARK: On the leader
-    /// Wait for the next round.
+    /// Requests that wait for the next round.
     var gathering: [Request] = []
-    /// Wait for the confirmation of `round`.
+    /// Requests that wait for the confirmation of `round`.
     var flying: [Request] = []
-    /// The number of the round that was begun last. Counts on through all leaderships of a run, so it comes once in a
-    /// term: who leads a term does so in one run only.
+    /// The number of the latest round. It keeps counting across the leaderships of one incarnation. A term is led by only one
+    /// incarnation, so the number is unique within a term.
     var round: UInt64 = 0
     /// `round` is not yet confirmed.
     var isFlying = false
-    /// What was committed when `round` began.
+    /// The commit index when `round` began.
     var index = LogIndex.zero
-    /// When the peers that were spared are asked too, if they were not.
+    /// When the leader also asks the peers that thrifty replication skipped.
     var askAllAt = Instant.never
     var askedAll = false
 
     // MARK: On a follower
-    /// Numbers sent to the leader.
+    /// The ids of the requests that were forwarded to the leader.
     var forwarded: [UInt64] = []
 }

@@ -1,14 +1,16 @@
-// DistributedSnapshot: consistent pictures of the whole cluster by marker messages (Chandy and Lamport, 1985).
+// DistributedSnapshot: consistent snapshots of the whole cluster, using marker messages (Chandy and Lamport, 1985).
 //
-// Owns the algorithm for one node: when to record the local state, which markers to send on which channel before anything else,
-// which frames belong to the state of a channel, when a part is whole, and, on the initiator, what the cut is worth: complete,
-// partial or aborted. Any number of snapshots may overlap, from several initiators; channels may be reset and nodes may crash in
-// the middle of it (docs/internals/distributed-snapshots.md; docs/decisions/0004-snapshot-colours.md says where the paper's rules
-// are not enough).
+// This module implements the algorithm for one node. It decides when to record the local state, which markers to send before any
+// other frame, which frames belong to a channel's state, and when the node's part is complete. On the initiator it also decides
+// the outcome: complete, partial or aborted. Snapshots from several initiators may overlap, and channels may be reset and nodes
+// may crash meanwhile. docs/internals/distributed-snapshots.md describes the protocol, and
+// docs/decisions/0004-snapshot-colours.md explains where the paper's rules are not enough.
 //
-// It never does I/O, reads no clock, draws no random number and never looks into a frame or a node's state: it is told of frames,
-// links, times and finished records, and answers with effects in order.
+// It does no I/O, reads no clock and draws no random numbers. Frames and node states are opaque. The caller reports frames,
+// links, time and finished writes, and gets back an ordered list of effects.
 //
-// Start with `SnapshotParticipant` (one node), then `SnapshotEffect` (what it asks for), `SnapshotMessage` (what the nodes tell each
-// other) and `SnapshotManifest` (what the initiator makes of the parts). `Node` gives it states and frames (`Node+Snapshots`), and makes
-// a new cluster's state of a snapshot (`Restoration`).
+// Start with `SnapshotParticipant` (one node), then `SnapshotEffect` (what it asks the caller to do), `SnapshotMessage` (what
+// nodes send each other) and `SnapshotManifest` (how the initiator combines the parts). `Node` supplies the states and frames,
+// and `Restoration` turns a snapshot into the state of a new cluster.
+//
+// In type and property names, a "run" is an incarnation: one lifetime of a node's process.

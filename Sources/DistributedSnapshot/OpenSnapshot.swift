@@ -1,56 +1,56 @@
 import Base
 
-/// A snapshot that is not over, at one node.
+/// One node's state for a snapshot in progress.
 struct OpenSnapshot: Sendable {
     let marker: SnapshotMarker
     var id: SnapshotID { marker.id }
-    /// When this node first heard of it (and recorded, if it takes part).
+    /// When this node first learned of the snapshot, and recorded its state if it takes part.
     let since: Instant
-    /// The marker's, or this node's limit.
+    /// The smaller of the marker's time limit and this node's.
     let timeLimit: Nanoseconds
-    /// This node's own part; nil where it only passes the markers on.
+    /// This node's part. Nil if it only forwards the markers.
     var part: LocalPart?
-    /// What the initiator is told, kept until the end is known: it is sent again on a new channel.
+    /// The report to the initiator. It is kept until the snapshot ends, and is resent on a new channel.
     var report: SnapshotReport?
-    /// On the initiator.
+    /// Set only on the initiator.
     var collection: Collection?
 
-    /// On the initiator: what came of each participant.
+    /// The reports that the initiator has collected.
     struct Collection: Sendable {
         let allowsPartial: Bool
-        /// By participant, ascending; nil: awaited.
+        /// Ascending by participant. The report is nil until it arrives.
         var answers: [(run: NodeRun, report: SnapshotReport?)]
     }
 
-    /// The other participants don't wait longer for markers, so that their reports come in before the initiator's time is up.
+    /// When participants stop waiting for markers, so that their reports arrive before the initiator's deadline.
     var channelsDeadline: Instant { since + Nanoseconds(timeLimit.rawValue / 4 * 3) }
-    /// The initiator's time is up.
+    /// The initiator's deadline.
     var deadline: Instant { since + timeLimit }
-    /// Whoever has not heard of an end by now never will.
+    /// When a node stops waiting to hear the outcome.
     var forgottenAt: Instant { since + Nanoseconds(timeLimit.rawValue * 2) }
 }
 
-/// This node's part of a snapshot while it is made.
+/// This node's part of a snapshot, while it is being built.
 struct LocalPart: Sendable {
     /// One for each participant but this node, ascending.
     var sources: [Source] = []
     var outgoing: [OutgoingChannel] = []
-    /// Replies are held for it.
+    /// Replies to clients are being held for this part.
     var isHolding = false
-    /// The hold lasted, or lasts still.
+    /// The reply hold has not been cut short.
     var keptHold: Bool
-    /// Digest and size of the local state, when it is written.
+    /// The digest and size of the local state, once it is written.
     var written: (digest: UInt64, bytes: UInt64)?
-    /// Given to the owner as a whole; its summary.
+    /// The part's summary, once the part has been handed to the caller.
     var completed: PartSummary?
 
-    /// The channels from one participant: usually one, more when they were reset in between.
+    /// The channels from one participant. There is usually one, and more if the link was reset meanwhile.
     struct Source: Sendable {
         let run: NodeRun
         var channels: [IncomingChannel] = []
-        /// Beside `channels`.
+        /// The recorded frames of each of `channels`.
         var contents: [[UInt8]] = []
-        /// Nil: the marker is awaited and the channel is being recorded.
+        /// Nil while the channel is being recorded and its marker has not arrived.
         var end: ChannelEnd?
         var endedAt: Instant?
 
@@ -60,8 +60,8 @@ struct LocalPart: Sendable {
             contents.append([])
         }
 
-        /// Adds a frame to the content of the channel that is recorded. Over a limit the content is dropped, once and for all (true is
-        /// returned then): half a content would pass for a whole one.
+        /// Adds a frame to the channel that is being recorded. If that exceeds a limit, it drops the whole content for good and
+        /// returns true, because a partial content could be mistaken for a complete one.
         mutating func append(_ frame: ByteView, limit: UInt64, total: inout UInt64, totalLimit: UInt64) -> Bool {
             check(!channels.isEmpty && end == nil, "a frame belongs to a channel that is recorded")
             let last = channels.count - 1
@@ -81,14 +81,14 @@ struct LocalPart: Sendable {
                 channels[last].checksum = CRC32C.checksum(ByteView(length), continuing: channels[last].checksum)
             }
             contents[last].append(contentsOf: frame.rawBuffer)
-            // On the way: a content can be many megabytes, too many for one step at its end.
+            // Checksum incrementally: a content can have many megabytes, too many to process in one step at the end.
             channels[last].checksum = CRC32C.checksum(frame, continuing: channels[last].checksum)
             total += size
             return false
         }
     }
 
-    /// Whether every marker is in, or will not come.
+    /// Whether every marker has arrived or is no longer expected.
     var hasAllChannels: Bool { sources.allSatisfy { $0.end != nil } }
     var recordedBytes: UInt64 { sources.reduce(0) { $1.contents.reduce($0) { $0 + UInt64($1.count) } } }
 }

@@ -1,31 +1,32 @@
 import Base
 
-/// What a `SnapshotParticipant` asks its owner to do. The owner takes them after **every** call that can leave some and carries
-/// them out in order, before it encodes or takes in any other frame.
+/// An action that a `SnapshotParticipant` asks its caller to perform. The caller takes the effects after **every** call that can
+/// produce some. It executes them in order, before it encodes or processes any other frame.
 package enum SnapshotEffect: Equatable, Sendable {
-    /// Record the local state of this moment, in one step; write it in the background; then call `recordWritten`.
+    /// Capture the local state atomically, write it in the background, then call `recordWritten`.
     case record(SnapshotID)
-    /// Put this payload on the channel to the peer, behind all that was put there before.
+    /// Send this payload on the channel to the peer, after everything sent before.
     case send(to: NodeID, payload: [UInt8])
-    /// From now on hold replies to clients back. Replies made before may leave.
+    /// Hold back replies to clients from now on. Earlier replies may still be sent.
     case holdReplies
-    /// Let them go.
+    /// Release the held replies.
     case releaseReplies
-    /// Reset the link to the peer: its stream can't be trusted any more.
+    /// Reset the link to the peer, because its stream can no longer be trusted.
     case reset(NodeID, reason: String)
-    /// The part is whole: store it beside the local state, then call `partStored`.
+    /// The part is complete. Store it with the local state, then call `partStored`.
     case partComplete(SnapshotPart)
-    /// On the initiator: the snapshot is over, and this is what it is worth. Comes before `ended`.
+    /// On the initiator: the snapshot has ended with this manifest. Comes before `ended`.
     case finished(SnapshotManifest)
-    /// The snapshot is over for this node. With `aborted` or `unknown` its files have no use, and a record that is not finished may stop.
+    /// The snapshot has ended for this node. After `aborted` or `unknown` its files are useless, and an unfinished write may
+    /// stop.
     case ended(SnapshotID, SnapshotOutcome)
     /// For the operator's log.
     case log(String)
 }
 
-/// Whether a frame may be taken in.
+/// Whether a received frame may be processed.
 package enum FrameVerdict: Equatable, Sendable {
     case deliver
-    /// The frame must not be delivered: the channel has lost a marker, or has not begun. The effects reset it.
+    /// The frame must not be delivered: the channel lost a marker or has not sent its opening. The effects reset the link.
     case refuse
 }

@@ -1,8 +1,9 @@
 import Base
 
-// What of a snapshot is stored: the manifest, and a node's part. Integers little-endian, lists as in `SnapshotMessage`. Decoding is total.
+// The stored formats of a manifest and of a node's part. Integers are little-endian, and lists are encoded as in
+// `SnapshotMessage`. Decoding never traps.
 
-/// The version of something stored that begins with this magic number, when it is none of the known ones: for messages. Nil otherwise.
+/// For error messages: the version of data that starts with `magic`, if that version is unknown. Otherwise nil.
 package func unknownVersion(_ bytes: ByteView, magic: UInt32, known: ClosedRange<UInt32>) -> UInt32? {
     var reader = ByteReader(bytes)
     guard reader.integer(UInt32.self) == magic, let version = reader.integer(UInt32.self), !known.contains(version) else {
@@ -16,7 +17,7 @@ extension SnapshotManifest {
     private static let magic: UInt32 = 0x4D4C_5243
     private static let version: UInt32 = 1
 
-    /// The version of a manifest that is newer or older than what can be read; nil of anything else.
+    /// The version of a manifest that this release cannot read. Nil for any other bytes.
     package static func unknownVersion(of bytes: ByteView) -> UInt32? {
         DistributedSnapshot.unknownVersion(bytes, magic: magic, known: version...version)
     }
@@ -44,7 +45,7 @@ extension SnapshotManifest {
         }
     }
 
-    /// A manifest from its bytes; nil when they are not exactly one.
+    /// Decodes a manifest. Returns nil unless the bytes are exactly one manifest.
     package init?(decoding bytes: ByteView) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt32.self) == SnapshotManifest.magic, reader.integer(UInt32.self) == SnapshotManifest.version,
@@ -117,16 +118,16 @@ extension SnapshotManifest.Channel {
 extension SnapshotPart {
     /// "CRLP".
     private static let magic: UInt32 = 0x504C_5243
-    /// 2 has the times at which channels ended; 1 is read too.
+    /// Version 2 added the times at which channels ended. Version 1 can still be read.
     private static let version: UInt32 = 2
 
-    /// The version of a part that is newer or older than what can be read; nil of anything else.
+    /// The version of a part that this release cannot read. Nil for any other bytes.
     package static func unknownVersion(of bytes: ByteView) -> UInt32? {
         DistributedSnapshot.unknownVersion(bytes, magic: magic, known: 1...version)
     }
 
-    /// Appends what stands before the contents: whose part of what, the summary, and when each source ended. Of each content follow its length (8 bytes) and its bytes,
-    /// in the order of `summary.incoming`.
+    /// Appends the head of the part: snapshot id, node, summary, and when each source ended. The contents follow it in the order
+    /// of `summary.incoming`, each as an 8-byte length and its bytes.
     package func encodeHead(into buffer: ByteBuffer) {
         buffer.append(integer: SnapshotPart.magic)
         buffer.append(integer: SnapshotPart.version)
@@ -138,7 +139,7 @@ extension SnapshotPart {
         for time in times { buffer.append(integer: time.rawValue) }
     }
 
-    /// A part from its bytes; nil when they are not exactly one, or a content is not what its channel's checksum says.
+    /// Decodes a part. Returns nil unless the bytes are exactly one part and every content matches its channel's checksum.
     package init?(decoding bytes: ByteView) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt32.self) == SnapshotPart.magic, let version = reader.integer(UInt32.self),

@@ -1,21 +1,21 @@
 import Base
 
-/// What the initiator makes of the parts: who is in the cut, what each channel held, and whether the counts agree.
+/// The initiator's summary of a snapshot: which nodes are in the cut, what each channel held, and whether the counts agree.
 ///
-/// The counts are a proof that the cut is consistent, made anew in every snapshot: of no channel was more received than sent, and
-/// where the marker came on the channel itself, what was sent is exactly what was received and what was in flight.
+/// The counts verify that each cut is consistent. No channel may have received more frames than were sent. If the marker arrived
+/// on the channel itself, the frames sent must equal those delivered plus those in flight.
 package struct SnapshotManifest: Equatable, Sendable {
     package var id: SnapshotID
     package var initiator: NodeID
     package var outcome: SnapshotOutcome
-    /// The cut is a point in real time: asked for, complete, and every node held its replies long enough.
+    /// The cut is a point in real time: this was requested, the cut is complete, and every node held its replies long enough.
     package var isStrict: Bool
     /// Every participant's part, by node.
     package var parts: [Part]
     package var missing: [Missing]
-    /// Channels between nodes whose parts are there.
+    /// The channels between nodes that both have a part.
     package var channels: [Channel]
-    /// Where the counts contradict each other. Never empty means a bug in this module or a damaged report.
+    /// Counts that contradict each other. Any entry means a bug in this module or a corrupt report.
     package var contradictions: [String]
 
     package struct Part: Equatable, Sendable {
@@ -33,23 +33,23 @@ package struct SnapshotManifest: Equatable, Sendable {
         package var from: NodeRun
         package var to: NodeID
         package var number: UInt64
-        /// Delivered before the receiver's record.
+        /// Frames delivered before the receiver recorded its state.
         package var delivered: UInt64
         /// In flight, and recorded by the receiver.
         package var inFlight: UInt64
         package var inFlightBytes: UInt64
-        /// Sent before the sender's record and never received, because the channel was reset. Nil: not known, because the sender's
-        /// part is of a later run or no longer counts the channel.
+        /// Frames sent before the sender recorded its state and never received, because the channel was reset. Nil if unknown,
+        /// because the sender's part is from a later incarnation or no longer lists the channel.
         package var lost: UInt64?
-        /// Whether `inFlight` is all there was, with its content.
+        /// Whether `inFlight` counts all frames in flight, and their content was kept.
         package var isExact: Bool
     }
 
-    /// Puts a cut together.
+    /// Builds the manifest of a cut.
     ///
     /// - Parameters:
-    ///   - marker: the snapshot's.
-    ///   - reports: of participants, one each, ascending by node.
+    ///   - marker: the snapshot's marker.
+    ///   - reports: one per participant, ascending by node.
     init(marker: SnapshotMarker, reports: [SnapshotReport], allowsPartial: Bool) {
         id = marker.id
         initiator = marker.initiator
@@ -72,7 +72,7 @@ package struct SnapshotManifest: Equatable, Sendable {
                 let sender = parts.first { $0.run.node == incoming.from.node }
                 guard let sender else { continue }
                 if SnapshotManifest.isLater(incoming, than: sender, to: part.run.node) {
-                    // It was opened after the sender's record: it is not in the cut, and neither may be what came on it.
+                    // The channel was opened after the sender recorded its state, so neither it nor its frames may be in the cut.
                     if incoming.delivered > 0 || incoming.inFlight > 0 {
                         contradictions.append(
                             "channel \(incoming.from.node) -> \(part.run.node), number \(incoming.number): opened after its sender's record, "
@@ -98,7 +98,7 @@ package struct SnapshotManifest: Equatable, Sendable {
         if outcome != .complete { isStrict = false }
     }
 
-    /// Whether a channel is newer than its sender's record.
+    /// Whether a channel was opened after its sender recorded its state.
     private static func isLater(_ incoming: IncomingChannel, than sender: Part, to node: NodeID) -> Bool {
         if incoming.from.incarnation != sender.run.incarnation { return false }
         let newest = sender.summary.outgoing.reduce(0) { $1.to == node ? max($0, $1.number) : $0 }
@@ -124,7 +124,7 @@ package struct SnapshotManifest: Equatable, Sendable {
 
     private static func contradiction(_ incoming: IncomingChannel, _ channel: Channel, _ sender: Part) -> String? {
         guard let sent = sent(on: incoming, to: channel.to, by: sender) else {
-            // A channel with its marker on it was open at the sender's record: the sender lists it.
+            // A channel that carried the marker was open when the sender recorded its state, so the sender must list it.
             return incoming.isEndedByMarker
                 ? "channel \(incoming.from.node) -> \(channel.to), number \(channel.number): it had a marker and the sender does not list it"
                 : nil

@@ -1,7 +1,7 @@
 import Base
 
-/// Wire form of what participants tell each other. First byte: the version of this format; second: the kind; then the fields,
-/// integers little-endian, lists with a two-byte count in front. Decoding is total: what is not exactly one message is nil.
+/// The wire format: a version byte, a kind byte, then the fields. Integers are little-endian, and a list starts with a two-byte
+/// count. Decoding never traps, and returns nil unless the bytes are exactly one message.
 extension SnapshotMessage {
     package static let version: UInt8 = 1
 
@@ -67,7 +67,7 @@ extension SnapshotMessage {
         }
     }
 
-    /// Whether nodes ascend strictly: one form for one content.
+    /// Whether the node ids strictly ascend, which makes the encoding canonical.
     static func ascend(_ runs: [NodeRun]) -> Bool { zip(runs, runs.dropFirst()).allSatisfy { $0.node < $1.node } }
 }
 
@@ -82,7 +82,7 @@ extension ByteBuffer {
 
 extension ByteReader {
     mutating func list<Element>(max: Int, _ decode: (inout ByteReader) -> Element?) -> [Element]? {
-        // Every element takes a byte at least: a count that can't be true reserves nothing.
+        // Every element takes at least one byte, so an impossible count is rejected before anything is allocated.
         guard let count = integer(UInt16.self), count <= max, Int(count) <= remaining else { return nil }
         var list: [Element] = []
         for _ in 0..<count {

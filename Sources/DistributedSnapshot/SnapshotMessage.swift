@@ -1,9 +1,9 @@
 import Base
 
-/// A run of a node, as somebody knows it.
+/// One incarnation of a node.
 package struct NodeRun: Equatable, Sendable {
     package var node: NodeID
-    /// 0: the node was never heard of.
+    /// 0 if the node has never been seen.
     package var incarnation: Incarnation
     package init(_ node: NodeID, _ incarnation: Incarnation) {
         self.node = node
@@ -11,16 +11,16 @@ package struct NodeRun: Equatable, Sendable {
     }
 }
 
-/// What a marker says of its snapshot; the same on every channel.
+/// The description of a snapshot that its markers carry. It is the same on every channel.
 package struct SnapshotMarker: Equatable, Sendable {
     package var id: SnapshotID
     package var initiator: NodeID
     package var isStrict: Bool
-    /// The sender knows that the snapshot is over: nobody begins a part any more. Then the rest is empty.
+    /// The sender knows that the snapshot has ended, so no node starts a part any more. The remaining fields are then empty.
     package var isEnded: Bool
     package var timeLimit: Nanoseconds
     package var channelBytesMax: UInt64
-    /// Every node that the initiator knew, in the run that it knew, by number.
+    /// Every node that the initiator knew, with the incarnation that it knew, ascending by node id.
     package var members: [Member]
 
     package struct Member: Equatable, Sendable {
@@ -38,30 +38,31 @@ package struct SnapshotMarker: Equatable, Sendable {
     func member(_ node: NodeID) -> Member? { members.first { $0.run.node == node } }
 }
 
-/// The first message on every channel: the facts that the receiver must have before it takes in a frame (docs/design.md, 7.4).
+/// The first message on every channel. The receiver needs it before it may process any frame (docs/design.md, 7.4).
 package struct SnapshotOpening: Equatable, Sendable {
-    /// The channel's number, dense from 1 in the sender's run.
+    /// Channels to a peer are numbered consecutively from 1 within the sender's incarnation.
     package var channel: UInt64
     /// The sender's colour at this moment.
     package var colour: SnapshotID
-    /// The sender has forgotten snapshots up to this id, or heard of somebody who has. It has no part in one that it does not list.
+    /// The sender, or a node that it heard from, has forgotten snapshots up to this id. It has no part in any of them that it
+    /// does not list.
     package var floor: SnapshotID
-    /// Snapshots that the sender has recorded or passed on and that are not over.
+    /// The snapshots in progress that the sender has recorded or forwarded.
     package var open: [SnapshotMarker]
     /// Snapshots that the sender knows to be over.
     package var ended: [SnapshotID]
-    /// The newest runs of nodes that the sender knows of, itself included.
+    /// The newest incarnation of each node that the sender knows, including its own.
     package var runs: [NodeRun]
 }
 
-/// What participants tell each other. It travels on the channels, between the frames, in one order with them.
+/// A message between participants. It travels on the channels, in order with the other frames.
 package enum SnapshotMessage: Equatable, Sendable {
     case opening(SnapshotOpening)
-    /// `previous` is the sender's colour before: a chain, so that a marker that was lost is noticed at the next one.
+    /// `previous` is the sender's previous colour. This chains the markers, so the next one reveals a lost one.
     case marker(SnapshotMarker, previous: SnapshotID)
-    /// Newer runs than the sender knew before. They travel ahead of every frame that may depend on them.
+    /// Incarnations that are new to the sender. They are sent before any frame that may depend on them.
     case runs([NodeRun])
-    /// A floor that the sender has heard of, ahead of every frame that may depend on it.
+    /// A higher floor that the sender has learned. It is sent before any frame that may depend on it.
     case floor(SnapshotID)
     case report(SnapshotReport)
     case end(SnapshotID, SnapshotOutcome)
@@ -71,9 +72,9 @@ package enum SnapshotMessage: Equatable, Sendable {
 package enum SnapshotOutcome: UInt8, Sendable {
     /// Every participant's part is there and every channel's state is exact.
     case complete = 1
-    /// Parts are missing, or the state of a channel is not known exactly. What is there is consistent.
+    /// Parts are missing, or a channel's state is not known exactly. The parts that exist are consistent.
     case partial = 2
     case aborted = 3
-    /// This node never learnt it: the initiator was not heard in time, or is gone.
+    /// This node never learned the outcome, because the initiator timed out or restarted.
     case unknown = 4
 }

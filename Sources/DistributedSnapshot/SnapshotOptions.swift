@@ -2,14 +2,14 @@ import Base
 
 /// Limits and identity of a `SnapshotParticipant`. Times are nanoseconds, sizes bytes.
 package struct SnapshotOptions: Sendable {
-    /// This node and its run.
+    /// This node and its incarnation.
     package var node: NodeID
     package var incarnation: Incarnation
-    /// Snapshots that are recorded at the same time. A node that is asked for more declines, and passes the markers on.
+    /// How many snapshots a node records at the same time. It declines further ones and only forwards their markers.
     package var recordingsMax = 8
-    /// Snapshots that are known and not over, those included that this node only passes on. Beyond it a new one is passed on as over.
+    /// How many snapshots may be in progress, including those that this node only forwards. Further ones are forwarded as ended.
     package var openMax = 64
-    /// Ended snapshots that are remembered one by one; older ones are known by the largest of their ids.
+    /// How many ended snapshots are remembered individually. For older ones only the largest id is kept.
     package var endedMax = 64
     /// Members that a marker may name.
     package static let membersMax = 64
@@ -19,7 +19,7 @@ package struct SnapshotOptions: Sendable {
     package var recordedBytesMax: UInt64 = 256 << 20
     /// The longest time that a snapshot may take.
     package var timeLimitMax = Nanoseconds.milliseconds(3_600_000)
-    /// Replies to clients are never held longer than this at a stretch, however many snapshots overlap.
+    /// The longest continuous time that replies to clients are held, however many snapshots overlap.
     package var holdMax = Nanoseconds.milliseconds(200)
 
     package init(node: NodeID, incarnation: Incarnation) {
@@ -27,7 +27,7 @@ package struct SnapshotOptions: Sendable {
         self.incarnation = incarnation
     }
 
-    /// Stops the process when the values do not fit together.
+    /// Stops the process if the settings are inconsistent.
     func checkValid() {
         check(node.rawValue > 0, "a node's id is 1 or more")
         check(recordingsMax > 0 && openMax >= recordingsMax && openMax <= 64, "limits of open snapshots hold each other")
@@ -38,17 +38,17 @@ package struct SnapshotOptions: Sendable {
     }
 }
 
-/// What an operator asks for.
+/// An operator's request for a snapshot.
 package struct SnapshotRequest: Equatable, Sendable {
-    /// Who is asked for a part; this node may be among them. Known nodes that are not asked only pass the markers on.
+    /// The nodes that are asked for a part, which may include this one. Other known nodes only forward the markers.
     package var participants: [NodeID]
     /// Whether replies to clients wait for the markers, so that the cut is a point in real time (docs/design.md, 7.7).
     package var isStrict = true
-    /// After this the snapshot ends with what there is.
+    /// After this time the snapshot ends with the parts that it has.
     package var timeLimit = Nanoseconds.milliseconds(10_000)
-    /// Whether a snapshot with missing parts is worth keeping; else it is aborted.
+    /// Whether to keep a snapshot with missing parts. Otherwise it is aborted.
     package var allowsPartial = true
-    /// Bytes recorded on one channel; each node's own limit holds too.
+    /// The most bytes to record on one channel. Each node's own limit also applies.
     package var channelBytesMax = UInt64.max
 
     package init(participants: [NodeID]) { self.participants = participants }

@@ -1,9 +1,9 @@
 import Base
 
-/// Channels and what comes on them.
+/// Channels and their frames.
 extension SnapshotParticipant {
-    /// A link to `peer` in its run `incarnation` is open: it has two new, empty channels. The effects begin with the opening, which
-    /// must be the first frame on it behind the handshake.
+    /// A link to this incarnation of `peer` is open, with a new, empty channel in each direction. The effects start with the
+    /// opening, which must be the first frame after the handshake.
     package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, now: Instant) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to another node's run")
         advance(now)
@@ -24,7 +24,7 @@ extension SnapshotParticipant {
         settle()
     }
 
-    /// The link to `peer` is gone. Recordings keep what came; the markers are awaited on the next channel.
+    /// The link to `peer` has closed. Recordings keep their frames and wait for the markers on the next channel.
     package mutating func channelClosed(_ peer: NodeID, now: Instant) {
         advance(now)
         guard let index = position(peer), peers[index].outgoing != nil else { return }
@@ -32,7 +32,7 @@ extension SnapshotParticipant {
         settle()
     }
 
-    /// A frame is encoded for `peer`: counts it, and gives the colour for its header.
+    /// Counts a frame that is being encoded for `peer`, and returns the colour for its header.
     package mutating func frameSent(to peer: NodeID) -> SnapshotID {
         guard let index = position(peer), peers[index].outgoing != nil else {
             unreachable("frames are sent on open channels")
@@ -41,8 +41,8 @@ extension SnapshotParticipant {
         return colour
     }
 
-    /// A frame has come from `peer`, and is taken in only if the answer says so (docs/design.md, 7.3). While its channel is recorded, its bytes
-    /// become part of the channel's state (7.2 there; Chandy and Lamport, section 3.1, the marker-receiving rule).
+    /// Decides whether a frame from `peer` may be processed (docs/design.md, 7.3). While its channel is being recorded, the frame
+    /// becomes part of the channel's state (docs/design.md, 7.2; Chandy and Lamport, section 3.1, the marker-receiving rule).
     package mutating func frameArrived(from peer: NodeID, colour: SnapshotID, bytes: ByteView) -> FrameVerdict {
         guard let index = position(peer), let incoming = peers[index].incoming else { return .refuse }
         if incoming.isBroken { return .refuse }
@@ -51,13 +51,13 @@ extension SnapshotParticipant {
             return .refuse
         }
         if colour != incoming.colour {
-            // The frame was sent after a record whose marker this node did not get here: to deliver it could put its receipt into a
-            // cut that its sending is not in. The next channel begins with all the markers.
+            // The sender recorded a snapshot whose marker did not arrive here. Delivering the frame could put its receipt into a
+            // cut that lacks its sending. The next channel will start with all the markers.
             damage(index, "a frame has colour \(colour), the last marker was of \(incoming.colour): a marker was lost")
             return .refuse
         }
         peers[index].incoming?.delivered = incoming.delivered + 1
-        if recordings > 0 { keep(bytes, from: index) }
+        if recordings > 0 { record(bytes, from: index) }
         return .deliver
     }
 
@@ -84,7 +84,7 @@ extension SnapshotParticipant {
         settle()
     }
 
-    /// Nothing more is believed on this link.
+    /// Stops trusting the link and asks for a reset.
     mutating func damage(_ index: Int, _ reason: String) {
         if peers[index].incoming?.isBroken == true { return }
         peers[index].incoming?.isBroken = true
@@ -93,7 +93,7 @@ extension SnapshotParticipant {
     }
 
     /// Appends a frame to every recording of its channel.
-    private mutating func keep(_ bytes: ByteView, from peerIndex: Int) {
+    private mutating func record(_ bytes: ByteView, from peerIndex: Int) {
         let peer = peers[peerIndex].node
         guard let incoming = peers[peerIndex].incoming else { return }
         for index in open.indices {

@@ -1,15 +1,15 @@
 import Base
 
-/// Markers, and what follows from them.
+/// Handling markers.
 extension SnapshotParticipant {
-    // MARK: What comes
+    // MARK: Receiving
 
-    /// The facts that a new channel begins with.
+    /// Handles the first message of a new channel.
     mutating func take(_ opening: SnapshotOpening, from index: Int) {
         let peer = peers[index].node
         peers[index].incoming?.number = opening.channel
         peers[index].incoming?.colour = opening.colour
-        // Runs before markers: a snapshot that names an older run is declined.
+        // Learn the incarnations first, so that a snapshot that names an older one is declined.
         learn(opening.runs, except: peer)
         for marker in opening.open { take(marker, from: peer, isOpening: true) }
         for id in opening.ended { take(.ended(id), from: peer, isOpening: true) }
@@ -24,7 +24,8 @@ extension SnapshotParticipant {
             if open[position].id <= opening.floor && part.sources[source].run == channel.from {
                 endSource(source, of: position, .unknown)
             } else if part.sources[source].channels.last.map({ $0.from != channel.from || $0.number != channel.number }) ?? true {
-                // Else it was begun with the record, which this opening caused.
+                // If this opening made the node record its state, the channel is already being recorded and this branch is
+                // skipped.
                 meets("channelOpenedUnderRecord")
                 open[position].part?.sources[source].begin(channel)
             }
@@ -34,7 +35,7 @@ extension SnapshotParticipant {
     /// A marker on an established channel.
     mutating func take(_ marker: SnapshotMarker, previous: SnapshotID, from index: Int) {
         guard let incoming = peers[index].incoming else { return }
-        if marker.id == incoming.colour { return }  // A marker that came twice.
+        if marker.id == incoming.colour { return }  // A duplicate marker.
         if previous != incoming.colour {
             return damage(
                 index, "the marker of \(marker.id) follows \(previous), the last one was of \(incoming.colour): one was lost")
@@ -46,14 +47,15 @@ extension SnapshotParticipant {
     private mutating func take(_ marker: SnapshotMarker, from peer: NodeID, isOpening: Bool) {
         if ended.contains(marker.id) || (marker.isEnded && isOver(marker.id)) { return }
         if !open.contains(where: { $0.id == marker.id }) {
-            // One that an earlier run of this node began has nobody who would end it. Of one at or below the floor nobody knows whether
-            // this node recorded it: it has no part in it, and passes that on, for what it sends may depend on anything.
-            let isHopeless = marker.initiator == node || marker.id <= floor
-            adopt(isHopeless ? .ended(marker.id) : marker, isOwn: false)
+            // Two kinds of snapshot cannot complete. One that an earlier incarnation of this node started has no initiator left
+            // to end it. For one at or below the floor, it is unknown whether this node recorded it. The node takes no part in
+            // either and forwards it as ended, because its later frames may depend on anything.
+            let cannotComplete = marker.initiator == node || marker.id <= floor
+            adopt(cannotComplete ? .ended(marker.id) : marker, isOwn: false)
         }
         guard let position = open.firstIndex(where: { $0.id == marker.id }), let source = awaitedSource(of: peer, in: position)
         else { return }
-        // Who takes it for over does not say that it recorded.
+        // An ended marker does not say whether the sender recorded its state.
         if marker.isEnded { return endSource(source, of: position, .unknown) }
         if !isOpening, let last = open[position].part?.sources[source].channels.indices.last {
             open[position].part?.sources[source].channels[last].isEndedByMarker = true
@@ -65,7 +67,8 @@ extension SnapshotParticipant {
         ended.contains(id) || (id <= floor && !open.contains { $0.id == id })
     }
 
-    /// The index of the source for `peer` whose marker is awaited. A marker of a run that is not the named one counts for nothing.
+    /// The index of the source for `peer`, if its marker is still expected. A marker from an incarnation other than the named one
+    /// does not count.
     private func awaitedSource(of peer: NodeID, in position: Int) -> Int? {
         guard let part = open[position].part, let index = self.position(peer) else { return nil }
         return part.sources.firstIndex {
@@ -75,9 +78,9 @@ extension SnapshotParticipant {
 
     // MARK: Adopting
 
-    /// First word of a snapshot: records (or not), takes its colour and passes the marker on, in one step (docs/design.md, 7.1). A node that has
-    /// no part in it passes it on all the same: a message that depends on what somebody did after his record must not overtake the
-    /// snapshot by way of this node.
+    /// Handles the first news of a snapshot. In one step, the node records its state if it takes part, adopts the colour and
+    /// forwards the marker (docs/design.md, 7.1). A node without a part also forwards the marker. Otherwise a message that
+    /// depends on another node's state after the cut could overtake the snapshot through this node.
     mutating func adopt(_ marker: SnapshotMarker, isOwn: Bool, allowsPartial: Bool = true) {
         check(!ended.contains(marker.id) && !open.contains { $0.id == marker.id }, "a snapshot is taken up once")
         check(marker.isEnded || marker.id > floor, "a snapshot that may be over is not taken up again")
@@ -91,8 +94,8 @@ extension SnapshotParticipant {
         }
         var snapshot = OpenSnapshot(
             marker: marker, since: clock, timeLimit: min(marker.timeLimit, options.timeLimitMax))
-        let objection = objection(to: marker)
-        let takesPart = marker.member(node)?.isParticipant == true && objection == nil
+        let declineReason = declineReason(to: marker)
+        let takesPart = marker.member(node)?.isParticipant == true && declineReason == nil
         if takesPart {
             effects.append(.record(marker.id))
             snapshot.part = beginPart(marker)
@@ -110,18 +113,19 @@ extension SnapshotParticipant {
         open.append(snapshot)
         broadcast(.marker(marker, previous: previous))
         if takesPart && marker.isStrict { startHolding(open.count - 1) }
-        if let objection { answer(open.count - 1, .missing(objection)) }
+        if let declineReason { answer(open.count - 1, .missing(declineReason)) }
     }
 
-    /// Why this node has no part in a snapshot that asks for one.
-    private func objection(to marker: SnapshotMarker) -> MissingReason? {
+    /// Why this node declines a snapshot that asks it for a part, or nil if it takes part.
+    private func declineReason(to marker: SnapshotMarker) -> MissingReason? {
         guard let member = marker.member(node), member.isParticipant else { return nil }
-        // An earlier run may have recorded and sent frames that others took in outside the cut.
+        // An earlier incarnation may have recorded its state and then sent frames that others processed outside the cut.
         if member.run.incarnation != options.incarnation {
             meets("markerAfterRestart")
             return .restarted
         }
-        // A newer run of another node has forgotten this snapshot: what it sent, and what follows from it, may have come here without a marker.
+        // A newer incarnation of a peer has forgotten this snapshot. Its frames, and their consequences, may have arrived here
+        // without a marker.
         for peer in peers where peer.newestRun > (marker.member(peer.node)?.run.incarnation ?? Incarnation(0)) {
             meets("newerRunMet")
             return .newerRunMet
@@ -151,9 +155,9 @@ extension SnapshotParticipant {
         return part
     }
 
-    // MARK: Runs
+    // MARK: Incarnations
 
-    /// Notes newer runs, and tells the others ahead of every frame that may depend on them.
+    /// Notes newer incarnations, and tells the other peers before any frame that may depend on them.
     mutating func learn(_ runs: [NodeRun], except source: NodeID) {
         var news: [NodeRun] = []
         for run in runs where run.node != node {
@@ -174,8 +178,8 @@ extension SnapshotParticipant {
         }
     }
 
-    /// Somebody has forgotten snapshots up to this id. What he sends may depend on what he did after recording one of them, so nobody who
-    /// takes it in, or hears of it along any path, begins a part of such a one any more.
+    /// Some node has forgotten the snapshots up to this id. Its frames may depend on what it did after recording one of them. So
+    /// no node that hears from it, directly or indirectly, may start a part of such a snapshot.
     mutating func raiseFloor(to id: SnapshotID, except source: NodeID) {
         if id <= floor { return }
         floor = id
@@ -186,7 +190,7 @@ extension SnapshotParticipant {
         }
     }
 
-    /// Whether the run is over, and nothing of it can come any more.
+    /// Whether the incarnation has ended and no more of its frames can arrive.
     func isGone(_ run: NodeRun) -> Bool {
         guard let index = position(run.node), peers[index].newestRun > run.incarnation else { return false }
         guard let incoming = peers[index].incoming else { return true }

@@ -1,10 +1,10 @@
 import Base
 
-/// The way of a part to its end, and of a snapshot on its initiator.
+/// Completing a node's part, and concluding a snapshot on its initiator.
 extension SnapshotParticipant {
     // MARK: Channels of a part
 
-    /// Nothing more is recorded on the channels from this source.
+    /// Stops recording the channels from this source.
     mutating func endSource(_ source: Int, of position: Int, _ end: ChannelEnd) {
         check(open[position].part?.sources[source].end == nil, "a recording ends once")
         open[position].part?.sources[source].end = end
@@ -13,7 +13,7 @@ extension SnapshotParticipant {
         if !end.isExact { open[position].part?.keptHold = false }
     }
 
-    /// Gives up this node's part.
+    /// Discards this node's part.
     mutating func dropPart(_ index: Int) {
         guard let part = open[index].part else { return }
         recordedBytes -= part.recordedBytes
@@ -22,7 +22,7 @@ extension SnapshotParticipant {
         updateHold()
     }
 
-    /// Hands a part over when all its channels and the local state are there.
+    /// Hands a part to the caller once all its channels have ended and the local state is written.
     private mutating func completePart(_ index: Int) {
         guard var part = open[index].part, part.completed == nil, part.hasAllChannels, let written = part.written else { return }
         var summary = PartSummary(stateDigest: written.digest, stateBytes: written.bytes, isStrict: part.keptHold)
@@ -47,7 +47,7 @@ extension SnapshotParticipant {
                     contents: contents)))
     }
 
-    /// Tells the initiator what came of this node's part.
+    /// Reports the result of this node's part to the initiator.
     mutating func answer(_ index: Int, _ body: SnapshotReport.Body) {
         if open[index].report != nil { return }
         let report = SnapshotReport(id: open[index].id, run: NodeRun(node, options.incarnation), body: body)
@@ -80,7 +80,7 @@ extension SnapshotParticipant {
         }
     }
 
-    /// The hold has lasted as long as it may: clients come before the real-time promise.
+    /// Ends a hold that has reached its time limit. Client latency takes priority over a strict cut.
     private mutating func limitHold() {
         guard let since = holdingSince, since + options.holdMax <= clock else { return }
         for index in open.indices where open[index].part?.isHolding == true {
@@ -93,7 +93,7 @@ extension SnapshotParticipant {
 
     // MARK: The initiator
 
-    /// A participant's answer.
+    /// Handles a participant's report.
     mutating func take(_ report: SnapshotReport, from peer: NodeID) {
         if let end = concluded.first(where: { $0.id == report.id }) { return send(.end(end.id, end.outcome), to: peer) }
         guard let index = open.firstIndex(where: { $0.id == report.id }), peer == report.run.node,
@@ -104,7 +104,7 @@ extension SnapshotParticipant {
         open[index].collection?.answers[place].report = report
     }
 
-    /// The end of a snapshot, as its initiator says.
+    /// Handles the initiator's message that a snapshot has ended.
     mutating func take(end id: SnapshotID, _ outcome: SnapshotOutcome, from peer: NodeID) {
         if isOver(id) { return }
         if let index = open.firstIndex(where: { $0.id == id }) {
@@ -142,7 +142,7 @@ extension SnapshotParticipant {
 
     // MARK: The end
 
-    /// A snapshot is over for this node.
+    /// Ends a snapshot on this node.
     mutating func close(_ id: SnapshotID, _ outcome: SnapshotOutcome) {
         guard let index = open.firstIndex(where: { $0.id == id }) else { return }
         dropPart(index)
@@ -170,16 +170,17 @@ extension SnapshotParticipant {
         return next
     }
 
-    /// Time has come.
+    /// Handles the deadlines that have passed.
     package mutating func tick(now: Instant) {
         advance(now)
         settle()
     }
 
-    /// Draws the conclusions of a step: recordings that can't go on end, whole parts are handed over, answered snapshots are concluded.
+    /// Runs after each step. It ends recordings that cannot continue, hands over complete parts, and concludes snapshots whose
+    /// reports are all in.
     mutating func settle() {
         for index in open.indices {
-            endHopeless(index)
+            stopWaitingForGonePeers(index)
             completePart(index)
         }
         updateHold()
@@ -190,13 +191,13 @@ extension SnapshotParticipant {
             } else if snapshot.forgottenAt <= clock {
                 close(snapshot.id, .unknown)
             } else if let initiator = snapshot.marker.member(snapshot.marker.initiator), isGone(initiator.run) {
-                // The initiator's memory of it is gone, not what it may have concluded before.
+                // The initiator restarted and forgot the snapshot, but it may have concluded it first. So the outcome is unknown.
                 close(snapshot.id, .unknown)
             }
         }
     }
 
-    private mutating func endHopeless(_ index: Int) {
+    private mutating func stopWaitingForGonePeers(_ index: Int) {
         let isLate = open[index].channelsDeadline <= clock
         if let part = open[index].part {
             for (number, source) in part.sources.enumerated() where source.end == nil {

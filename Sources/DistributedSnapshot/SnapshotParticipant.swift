@@ -1,52 +1,54 @@
 import Base
 
-/// One node's part in the distributed snapshots of its cluster. A value without any reference to the outside: call it, then take its
-/// effects (`takeEffects`) and carry them out before anything else is sent or taken in.
+/// One node's role in its cluster's distributed snapshots. It is a value without references to the outside. Call a method, then
+/// execute the effects from `takeEffects` before sending or processing anything else.
 ///
-/// What the owner reports:
-/// - `channelOpened`, `channelClosed`: a link to a peer has finished its handshake, or is gone (both directions at once).
-/// - `frameSent` for each frame it encodes; the result is the colour for the frame's header.
-/// - `frameArrived` for each frame, *before* taking it in; `messageArrived` for a frame that carries a `SnapshotMessage`.
-/// - `initiate`, `abort`; `recordWritten`, `recordFailed`, `partStored`; `tick` when `nextDeadline` has come.
+/// The caller reports:
+/// - `channelOpened` and `channelClosed` when a link to a peer finishes its handshake or closes (both directions at once).
+/// - `frameSent` for each frame that it encodes. The result is the colour for the frame's header.
+/// - `frameArrived` for each frame, *before* processing it, and `messageArrived` for a frame with a `SnapshotMessage`.
+/// - `initiate`, `abort`, `recordWritten`, `recordFailed` and `partStored`, and `tick` at `nextDeadline`.
 ///
-/// Time that goes back is taken as standing still.
+/// An earlier time than before leaves the clock unchanged.
 package struct SnapshotParticipant: Sendable {
     package let options: SnapshotOptions
     package var node: NodeID { options.node }
-    /// The other nodes, by number. Grows as they are heard of; never shrinks in a run.
+    /// The other nodes that have been seen, ascending by id. The list never shrinks within an incarnation.
     var peers: [SnapshotPeer] = []
     /// Snapshots that are not over, in the order in which this node heard of them.
     var open: [OpenSnapshot] = []
     /// Snapshots that are over, oldest first, at most `endedMax`.
     var ended: [SnapshotID] = []
-    /// How this node's own ended, oldest first, at most `endedMax`: whoever reports once more has not heard it.
+    /// The outcomes of the snapshots that this node started, oldest first, at most `endedMax`. A peer that reports again has
+    /// missed the outcome and is sent it again.
     var concluded: [(id: SnapshotID, outcome: SnapshotOutcome)] = []
-    /// The largest id that was forgotten, here or by a node that was heard of. Nobody knows of an unlisted one up to it who recorded it.
+    /// The largest id that this node, or a node that it heard from, has forgotten. For an unlisted snapshot up to this id, it is
+    /// unknown which nodes recorded it.
     var floor = SnapshotID.none
     /// The largest id seen.
     package internal(set) var newest = SnapshotID.none
-    /// The snapshot that this node recorded (or passed on) last: goes into the header of every frame.
+    /// The snapshot that this node last recorded or forwarded. It goes into the header of every frame.
     package internal(set) var colour = SnapshotID.none
-    /// Recordings of channels that are under way, so that a frame costs nothing where there are none.
+    /// How many parts are still recording channels. When it is zero, a frame costs nothing extra.
     var recordings = 0
     /// Bytes recorded for all snapshots and not yet handed over.
     package internal(set) var recordedBytes: UInt64 = 0
-    /// Since when replies are held without a break.
+    /// When the current reply hold began.
     package internal(set) var holdingSince: Instant?
     var clock: Instant
     var effects: [SnapshotEffect] = []
 
-    /// The participant of a node's new run. It knows nothing of what earlier runs recorded, and need not.
+    /// Creates the participant of a new incarnation. It needs no knowledge of what earlier ones recorded.
     package init(options: SnapshotOptions, now: Instant) {
         options.checkValid()
         self.options = options
         clock = now
     }
 
-    /// Whether there is something to carry out.
+    /// Whether there are effects to execute.
     package var hasEffects: Bool { !effects.isEmpty }
 
-    /// What the owner has to do, in order.
+    /// Returns the pending effects, in order.
     package mutating func takeEffects() -> [SnapshotEffect] {
         checkInvariants()
         let taken = effects
@@ -57,11 +59,11 @@ package struct SnapshotParticipant: Sendable {
     /// Ids of the snapshots that are not over, oldest first.
     package var openIDs: [SnapshotID] { open.map(\.id) }
 
-    /// The newest run of another node that this one has heard of; 0 for none.
+    /// The newest known incarnation of a peer; 0 for none.
     package func newestRun(of peer: NodeID) -> Incarnation { position(peer).map { peers[$0].newestRun } ?? Incarnation(0) }
     /// Whether replies to clients are held.
     package var holdsReplies: Bool { holdingSince != nil }
-    /// Newest runs known, this one included, by number.
+    /// The newest known incarnation of each node, including this one, ascending by id.
     package var runs: [NodeRun] {
         var runs = peers.map { NodeRun($0.node, $0.newestRun) }
         runs.insert(NodeRun(node, options.incarnation), at: peers.firstIndex { $0.node > node } ?? peers.count)
@@ -97,7 +99,7 @@ package struct SnapshotParticipant: Sendable {
         return id
     }
 
-    /// Gives a snapshot of this node up. False when it is not open here or not this node's.
+    /// Aborts a snapshot that this node started. Returns false if it is not in progress or another node started it.
     package mutating func abort(_ id: SnapshotID, now: Instant) -> Bool {
         advance(now)
         guard let index = open.firstIndex(where: { $0.id == id }), open[index].collection != nil else { return false }
@@ -127,7 +129,7 @@ package struct SnapshotParticipant: Sendable {
         settle()
     }
 
-    /// The whole part is stored: the initiator may count on it.
+    /// The whole part is stored, so it can be reported to the initiator.
     package mutating func partStored(_ id: SnapshotID, now: Instant) {
         advance(now)
         guard let index = open.firstIndex(where: { $0.id == id }), let summary = open[index].part?.completed else { return }
@@ -135,7 +137,7 @@ package struct SnapshotParticipant: Sendable {
         settle()
     }
 
-    // MARK: Parts of a step
+    // MARK: Helpers
 
     mutating func advance(_ now: Instant) { clock = max(clock, now) }
 

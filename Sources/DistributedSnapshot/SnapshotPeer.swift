@@ -1,32 +1,32 @@
 import Base
 
-/// What a participant knows of another node: the newest run and the two channels of the link.
+/// What a participant knows about a peer: its newest incarnation and the two channels of the link.
 struct SnapshotPeer: Sendable {
-    /// Closed channels whose counts are kept, newest last, so that a cut can say what they lost.
+    /// How many closed channels keep their counts, so that a cut can report the frames that they lost.
     static let closedMax = 4
 
     let node: NodeID
-    /// The newest run heard of, from anybody.
+    /// The newest incarnation that any node has reported.
     var newestRun: Incarnation
-    /// The link is open.
+    /// Both are set while the link is open.
     var incoming: Incoming?
     var outgoing: Outgoing?
-    /// Channels opened to the peer in this run.
+    /// How many channels this incarnation has opened to the peer.
     var channelsOpened: UInt64 = 0
     var closedIncoming: [IncomingChannel] = []
     var closedOutgoing: [OutgoingChannel] = []
 
     /// The channel from the peer.
     struct Incoming: Sendable {
-        /// The run at the other end.
+        /// The peer's incarnation.
         let incarnation: Incarnation
-        /// The peer's number for it; nil before its opening was received.
+        /// The peer's number for the channel. Nil until its opening arrives.
         var number: UInt64?
         /// The peer's colour as its opening and markers on this channel say.
         var colour = SnapshotID.none
         /// Frames delivered.
         var delivered: UInt64 = 0
-        /// A marker was lost, or something malformed came: nothing more is taken from it.
+        /// A marker was lost or a message was malformed, so the channel's further frames are refused.
         var isBroken = false
     }
 
@@ -36,13 +36,13 @@ struct SnapshotPeer: Sendable {
         var sent: UInt64 = 0
     }
 
-    /// The channel from the peer as it stands, once it has begun.
+    /// The current counts of the channel from the peer, once its opening has arrived.
     var incomingChannel: IncomingChannel? {
         guard let incoming, let number = incoming.number else { return nil }
         return IncomingChannel(from: NodeRun(node, incoming.incarnation), number: number, delivered: incoming.delivered)
     }
 
-    /// Forgets the link, keeps its counts.
+    /// Forgets the link but keeps its counts.
     mutating func close() {
         if let channel = incomingChannel { closedIncoming.append(channel) }
         if let outgoing { closedOutgoing.append(OutgoingChannel(to: node, number: outgoing.number, sent: outgoing.sent)) }

@@ -1,12 +1,13 @@
 import Base
 
-/// How the state of an incoming channel ended. The numbers are on the wire.
+/// Why the recording of an incoming channel ended. The raw values are part of the wire format.
 package enum ChannelEnd: UInt8, Sendable {
     /// The snapshot's marker came on the channel.
     case marker = 1
-    /// The channel was reset, and the next one said in its opening that the sender had recorded. What was sent and not received is lost.
+    /// The channel was reset, and the next channel's opening said that the sender had recorded its state. Frames sent but not
+    /// received are lost.
     case opening = 2
-    /// The sender's run is over and so are its channels: nothing more can come.
+    /// The sender restarted and its old channels are closed, so no more frames can arrive.
     case restarted = 3
     /// No marker came in time. The content is not exact.
     case timeLimit = 4
@@ -20,14 +21,14 @@ package enum ChannelEnd: UInt8, Sendable {
 /// An incoming channel of one part, without its content.
 package struct IncomingChannel: Equatable, Sendable {
     package var from: NodeRun
-    /// The channel's number in the sender's run.
+    /// The channel's number in the sender's incarnation.
     package var number: UInt64
-    /// Frames delivered before the local record.
+    /// Frames delivered before this node recorded its state.
     package var delivered: UInt64
     /// Frames and bytes recorded: in flight in the cut. Counted even when the content is truncated.
     package var inFlight: UInt64 = 0
     package var inFlightBytes: UInt64 = 0
-    /// Of the content.
+    /// The checksum of the content.
     package var checksum: UInt32 = 0
     /// The marker came on this very channel.
     package var isEndedByMarker = false
@@ -39,11 +40,11 @@ package struct IncomingChannel: Equatable, Sendable {
 package struct OutgoingChannel: Equatable, Sendable {
     package var to: NodeID
     package var number: UInt64
-    /// Frames sent before the local record.
+    /// Frames sent before this node recorded its state.
     package var sent: UInt64
 }
 
-/// What the state of all channels from one participant came to.
+/// How the recording of the channels from one participant ended.
 package struct IncomingSource: Equatable, Sendable {
     package var from: NodeID
     package var end: ChannelEnd
@@ -51,27 +52,28 @@ package struct IncomingSource: Equatable, Sendable {
 
 /// What a participant tells the initiator of its part.
 package struct PartSummary: Equatable, Sendable {
-    /// Of the local state, as its owner computed it.
+    /// The digest of the local state, as computed by the caller.
     package var stateDigest: UInt64
     package var stateBytes: UInt64
-    /// Replies were held from the record until the last marker.
+    /// Replies were held from when the state was recorded until the last marker arrived.
     package var isStrict: Bool
     package var sources: [IncomingSource] = []
     package var incoming: [IncomingChannel] = []
     package var outgoing: [OutgoingChannel] = []
 }
 
-/// Why a participant has no part. The numbers are on the wire.
+/// Why a participant has no part. The raw values are part of the wire format.
 package enum MissingReason: UInt8, Sendable, CustomStringConvertible {
     /// No answer within the time limit.
     case noAnswer = 1
-    /// The run that the initiator named is over.
+    /// The incarnation that the initiator named has ended.
     case restarted = 2
-    /// The initiator has never heard of the node in this run.
+    /// The initiator has not seen the node since its own start.
     case neverHeard = 3
-    /// The node records as many snapshots as it may.
+    /// The node has reached its limit of concurrent recordings.
     case tooManyRecordings = 4
-    /// The node met a newer run of a member than the initiator knew: its state may depend on what that member forgot.
+    /// The node has seen a newer incarnation of a member than the initiator knew. Its state may depend on something that this
+    /// member forgot.
     case newerRunMet = 5
     /// The state could not be recorded or written.
     case recordFailed = 6
@@ -105,11 +107,11 @@ package struct SnapshotPart: Equatable, Sendable {
     package var id: SnapshotID
     package var run: NodeRun
     package var summary: PartSummary
-    /// Beside `summary.sources`: how long after the record the state of its channels ended, by this node's clock. For pictures: nothing is decided by it.
-    /// Nil in a file of version 1.
+    /// For each of `summary.sources`, how long after recording the state its channels ended, by this node's clock. Used only for
+    /// display. Nil in a version 1 file.
     package var endedAfter: [Nanoseconds]?
-    /// Beside `summary.incoming`: the frames of each channel, oldest first, each with its length in front (4 bytes, little-endian).
-    /// Empty where truncated.
+    /// For each of `summary.incoming`, the channel's frames, oldest first, each preceded by its length (4 bytes, little-endian).
+    /// Empty if truncated.
     package var contents: [[UInt8]]
 
     /// The frames of one content.

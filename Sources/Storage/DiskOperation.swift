@@ -5,15 +5,15 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
     package let text: String
     package init(_ text: String) { self.text = text }
     package var description: String { text }
-    /// The name that a driver gives the file while it makes it. Recovery removes what is left under such a name.
+    /// The name that a driver uses while it creates the file. Recovery removes leftover files with such a name.
     package var temporary: FileName { FileName(text + ".new") }
 }
 
-/// One step of disk work. `Storage` emits them; `Posix` and the simulated disk carry them out **strictly in order**,
-/// each durable before the next begins, and report each by its number. A failure is the end of the process (docs/design.md, 4.3),
-/// except where an operation says that it may be refused.
+/// One step of disk work. `Storage` emits these operations. `Posix` and the simulated disk execute them **strictly in order**,
+/// each durable before the next begins, and report each by its number. A failure stops the process (docs/design.md, 4.3), unless
+/// the operation says that it may be refused.
 package struct DiskOperation: Sendable {
-    /// Dense from 1 in a run.
+    /// Operations are numbered consecutively from 1 within an incarnation.
     package var number: UInt64
     package var action: Action
 
@@ -23,8 +23,8 @@ package struct DiskOperation: Sendable {
     }
 
     package enum Action: Sendable {
-        /// Make `name` a file of `byteCount` zero bytes: written under the name `name.temporary`, synced, renamed, directory synced.
-        /// Not urgent: it may run on a background thread beside later `write`s to other files, and completes in its own time. Refused where there is no room.
+        /// Creates `name` with `byteCount` zero bytes: writes `name.temporary`, syncs it, renames it and syncs the directory. It
+        /// may run on a background thread and complete after later `write`s to other files. It is refused if the disk is full.
         case create(name: FileName, byteCount: Int)
         /// Write the block at `offset` of an existing file; durable (data synced) when it completes. `offset` and the
         /// count are multiples of the block size (4096), the memory is aligned to it, the file does not grow.
@@ -33,31 +33,31 @@ package struct DiskOperation: Sendable {
         case rename(from: FileName, to: FileName)
         /// Remove, then sync the directory.
         case remove(name: FileName)
-        /// Read `count` bytes at `offset`, both multiples of the block size. Not ordered with the writes; completes with the bytes, or is refused
-        /// where the disk can't give them.
+        /// Reads `count` bytes at `offset`, both multiples of the block size. It is not ordered with the writes. It is refused on
+        /// a read error.
         case read(name: FileName, offset: Int, count: Int)
-        /// Write the block at `offset` of the temporary file `name.temporary`, which ends there; at 0 the file is made anew. Not
-        /// durable when it completes. Not urgent, as `create` is, but in order with the other steps on unfinished files. It may be
-        /// refused (a full disk): the driver says so, and the file is given up.
+        /// Appends the block to `name.temporary`, which must end at `offset`. Offset 0 creates the file anew. The data is not
+        /// durable on completion. Like `create` it runs in the background, but in order with `publish` and `discard`. It is
+        /// refused if the disk is full, and the caller then abandons the file.
         case extend(name: FileName, offset: Int, block: DiskBlock)
-        /// Sync `name.temporary`, rename it to `name`, replacing what is there, and sync the directory. In order with `extend`;
-        /// may be refused, and then nothing has got that name.
+        /// Syncs `name.temporary`, renames it over `name`, and syncs the directory. It is ordered with `extend`. If it is
+        /// refused, the file has not been renamed.
         case publish(name: FileName)
-        /// Remove `name` and `name.temporary`, whichever there is. In order with `extend` and not urgent; what is left of it
-        /// after a crash does no harm.
+        /// Removes `name` and `name.temporary`, if they exist. It runs in the background, ordered with `extend`. Files that a
+        /// crash leaves behind are harmless.
         case discard(name: FileName)
     }
 }
 
-/// Bytes on their way to the disk: an aligned buffer that one owner fills and then never touches again until the write
-/// is done. Sendable by that discipline, so that a disk thread can take it.
+/// An aligned buffer for one write. Its owner fills it and does not touch it again until the write completes. That rule makes it
+/// safe to send to a disk thread.
 package final class DiskBlock: @unchecked Sendable {
     package let buffer: ByteBuffer
     /// An empty block with room for `capacity` bytes, aligned for direct I/O.
     package init(capacity: Int) { buffer = ByteBuffer(capacity: capacity, alignment: 4096) }
 }
 
-/// The files that recovery reads, as `Posix` or the simulated disk offers them. Used at start-up only.
+/// Read access to the data directory, on a real or simulated disk. Used only at startup.
 package protocol RecoverySource: AnyObject {
     /// Names of all files in the data directory, in any order.
     func list() throws(StorageError) -> [FileName]
@@ -67,15 +67,15 @@ package protocol RecoverySource: AnyObject {
     func read(_ name: FileName, offset: Int, count: Int, into buffer: ByteBuffer) throws(StorageError)
 }
 
-/// What can be wrong with a data directory. Each case says where, so that the operator can be told what to do.
+/// A problem with a data directory. Each case names the file, so that the operator can act on it.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Bytes that were acknowledged as durable are damaged: file, offset in bytes, what is wrong there.
+    /// Data that was acknowledged as durable is corrupt. The offset is in bytes.
     case damaged(file: String, offset: Int, reason: String)
     /// The directory belongs to another cluster or node.
     case wrongIdentity(file: String, reason: String)
     /// Written by a format that this version does not read.
     case unsupportedVersion(file: String, version: UInt32)
-    /// The operating system refused: file, what was tried, its error text.
+    /// A system call failed. `reason` is the operating system's error text.
     case system(file: String, operation: String, reason: String)
 
     package var description: String {

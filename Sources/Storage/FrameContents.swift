@@ -1,13 +1,13 @@
 import Base
 import Consensus
 
-/// Reads what a single write of a log promises, for a checker that watches the disk.
+/// Decodes a single log write, for the simulator's durability checks.
 package struct FrameContents {
     private let secret: LogSecret
 
     package init(of identity: NodeIdentity) { secret = LogSecret(salt: identity.salt) }
 
-    /// Reports the entries, hard states and memories of other nodes in `block`, in order; nothing where it is no frame of this log.
+    /// Reports the entries, hard states and peer states in `block`, in order. Reports nothing if it is not a frame of this log.
     package func read(
         _ block: ByteView, entry: (LogIndex, Term) -> Void, hardState: (HardState) -> Void, memory: (PeerMemory) -> Void
     ) {

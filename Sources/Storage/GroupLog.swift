@@ -1,7 +1,7 @@
 import Base
 import Consensus
 
-/// What the log knows of one group.
+/// The write-ahead log's bookkeeping for one Raft group.
 struct GroupLog {
     let group: GroupID
     /// Index of the last entry appended, durable or not; the base when there is none.
@@ -13,7 +13,7 @@ struct GroupLog {
     var hardState: HardState?
     /// The largest commit hint appended.
     var commitHint: LogIndex = .zero
-    /// Where the durable entries lie.
+    /// The disk locations of the durable entries.
     var locations = LocationIndex()
 
     /// Whether recovery has seen an entry of the group.
@@ -21,7 +21,7 @@ struct GroupLog {
 
     init(group: GroupID) { self.group = group }
 
-    /// Takes note of a base: entries through `index` are gone, and when the log ended before it, it is empty now.
+    /// Discards the entries through `index`. If the log ended before that, it is now empty.
     mutating func rebase(through index: LogIndex, term: Term) {
         check(index >= base, "a base only moves forward")
         base = index
@@ -31,7 +31,7 @@ struct GroupLog {
         locations.drop(through: index.rawValue)
     }
 
-    /// Takes note that the log is empty and goes on behind `index`.
+    /// Empties the log, which continues after `index`.
     mutating func restart(behind index: LogIndex, term: Term) {
         locations.drop(through: .max)
         last = index

@@ -1,18 +1,18 @@
 import Base
 
-/// Where the durable entries of one group lie: eight bytes an entry, contiguous by index, in chunks so that it grows
-/// without ever copying the whole.
+/// The disk locations of one group's durable entries. It takes eight bytes per entry, and is stored in chunks so that growing
+/// never copies all of it.
 struct LocationIndex {
-    /// Where one entry's record lies.
+    /// The location of one entry's record.
     struct Location: Equatable {
         var segment: UInt64
-        /// Of the record's header, in bytes from the segment's start.
+        /// The offset of the record's header in the segment.
         var offset: Int
-        /// Of the record's payload, in bytes.
+        /// The size of the record's payload.
         var payloadBytes: Int
     }
 
-    /// Entries from `first` on lie in `segment`, up to where the next run begins.
+    /// The entries from `first` up to the next run are in `segment`.
     private struct Run {
         var first: UInt64
         var segment: UInt64
@@ -23,7 +23,7 @@ struct LocationIndex {
     private var chunks: [[UInt64]] = []
     /// Index of the first slot of the first chunk.
     private var chunkBase: UInt64 = 0
-    /// Ascending in both.
+    /// Ascending by index and by segment.
     private var runs: [Run] = []
     /// Index of the first entry; meaningless when empty.
     private(set) var first: UInt64 = 0
@@ -39,7 +39,7 @@ struct LocationIndex {
     /// The segment that holds the first entry, or nil when empty.
     var firstSegment: UInt64? { isEmpty ? nil : runs[0].segment }
 
-    /// The first entry that lies behind this segment; nil when there is none.
+    /// The first entry in a later segment than this one, if any.
     func firstIndex(behindSegment number: UInt64) -> UInt64? { isEmpty ? nil : runs.first { $0.segment > number }?.first }
 
     /// Adds the next entry.
@@ -66,7 +66,7 @@ struct LocationIndex {
         count += 1
     }
 
-    /// Where entry `index` lies, or nil when it is not here.
+    /// The location of entry `index`, or nil if it is not in the index.
     func location(of index: UInt64) -> Location? {
         guard count > 0, index >= first, index <= last else { return nil }
         let slot = Int(index - chunkBase)
@@ -75,7 +75,7 @@ struct LocationIndex {
             segment: runs[run(of: index)].segment, offset: Int(packed >> 32) << 3, payloadBytes: Int(packed & 0xFFFF_FFFF))
     }
 
-    /// Bytes of log from entry `index` (or the first one) through the last. What lies between the entries counts.
+    /// The bytes of log from entry `index` (or the first entry) through the last, including other records in between.
     func bytes(from index: UInt64) -> Int {
         guard count > 0, index <= last else { return 0 }
         let from = max(index, first)
@@ -88,10 +88,10 @@ struct LocationIndex {
         return bytes
     }
 
-    /// The last entry that may go when the log behind it is to have at least `kept` bytes; 0 when it has less.
+    /// The last entry that can be dropped while keeping at least `kept` bytes of log. 0 if the log is shorter than that.
     func lastIndex(keeping kept: Int) -> UInt64 {
         guard count > 0, bytes(from: first) > kept else { return 0 }
-        // What is behind an entry shrinks from entry to entry.
+        // Binary search: the bytes after an entry decrease with its index.
         var low = first
         var high = last + 1
         while high - low > 1 {
@@ -113,7 +113,7 @@ struct LocationIndex {
         return chunks[slot / LocationIndex.chunkEntries][slot % LocationIndex.chunkEntries]
     }
 
-    /// Number of the run that holds `index`, by bisection.
+    /// The position of the run that holds `index`, by binary search.
     private func run(of index: UInt64) -> Int {
         var low = 0
         var high = runs.count

@@ -1,13 +1,13 @@
 import Base
 
-// The bytes of the log: segment header, frame header, record header. docs/internals/log-format.md is the reference;
-// integers are little-endian.
+// The on-disk format of the log: segment, frame and record headers. docs/internals/log-format.md is the reference. Integers are
+// little-endian.
 
 /// Constants of the format.
 enum LogFormat {
-    /// The version that this code writes. It reads all before, too.
+    /// The version that this code writes. It also reads all earlier versions.
     ///
-    /// 2: records about other nodes, and about this node's own standing.
+    /// Version 2 added the `peer` and `standing` records.
     static let version: UInt32 = 2
     /// The identity file has a version of its own.
     static let identityVersion: UInt32 = 1
@@ -15,10 +15,10 @@ enum LogFormat {
     static let segmentMagic: UInt64 = 0x474F_4C43_4152_4F43
     /// "CORACLID", the first bytes of the identity file.
     static let identityMagic: UInt64 = 0x4449_4C43_4152_4F43
-    /// Indexes, terms and numbers above this are refused, so that counting on from one never overflows.
+    /// Larger indexes, terms and sequence numbers are rejected, so that incrementing one never overflows.
     static let numberMax: UInt64 = 1 << 62
     static let blockBytes = LogOptions.blockBytes
-    /// A segment's header fills a block; the fields end here.
+    /// The size of a segment header's fields. The header is padded to a block.
     static let segmentHeaderBytes = 68
     static let frameHeaderBytes = 48
     static let recordHeaderBytes = 32
@@ -46,7 +46,7 @@ enum LogFormat {
         return number
     }
 
-    /// Whether `name` is what is left of a segment whose creation never finished.
+    /// Whether `name` is the temporary file of a segment whose creation never finished.
     static func isUnfinished(_ name: FileName) -> Bool {
         let suffix = FileName("").temporary.text
         guard name.text.hasSuffix(suffix) else { return false }
@@ -54,8 +54,8 @@ enum LogFormat {
     }
 }
 
-/// What the log's salt becomes: a mark that every frame begins with and seeds for the checksums. Whoever does not know
-/// the salt can't make bytes that pass for a frame.
+/// Values derived from the log's salt: the mark that starts every frame, and the checksum seeds. Without the salt, a client
+/// cannot store bytes that look like a frame.
 struct LogSecret: Equatable {
     let frameMark: UInt64
     let frameSeed: UInt32
@@ -75,11 +75,11 @@ struct SegmentHeader: Equatable {
     var identity: NodeIdentity
     /// The segment's number, as in its file name. A recycled file that is not in use yet still has its old one.
     var number: UInt64
-    /// Number of the first frame in it: everything before it was durable when the segment was taken into use.
+    /// The sequence number of the segment's first frame. All earlier frames were durable before the segment came into use.
     var firstSequence: UInt64
     /// Size of the file, which never changes.
     var byteCount: Int
-    /// Of the format that its frames are in, at most.
+    /// The newest format version that the segment's frames may use.
     var version = LogFormat.version
 
     enum Decoded: Equatable {
@@ -128,20 +128,20 @@ struct SegmentHeader: Equatable {
     }
 }
 
-/// What stands before a frame's records.
+/// The header before a frame's records.
 struct FrameHeader: Equatable {
-    /// Number of the frame, dense over the whole log, from 1.
+    /// Frames are numbered consecutively from 1 across the whole log.
     var sequence: UInt64
-    /// The segment that it was written to: a frame of a recycled file's earlier life is told by it.
+    /// The segment that the frame was written to. This identifies stale frames in a recycled file.
     var segment: UInt64
-    /// Where in the segment, in blocks: bytes that stray (a copied block, a misdirected write) don't pass.
+    /// The frame's offset in the segment, in blocks. This detects copied blocks and misdirected writes.
     var block: UInt32
     /// Bytes of the records, without this header and the padding to the block.
     var byteCount: Int
     /// 0 in a seal.
     var recordCount: Int
-    /// CRC32C over the records' checksums, one after the other: it binds the records to this very frame, so that a torn
-    /// write over the remains of an earlier one can't pass as a mixture of both.
+    /// CRC32C over the records' checksums, in order. It binds the records to this frame, so a torn write over an older frame
+    /// cannot pass as a mix of both.
     var recordsChecksum: UInt32
 
     /// Bytes on disk.
@@ -179,7 +179,7 @@ struct FrameHeader: Equatable {
     }
 }
 
-/// What a record is. 0 is padding and never a record.
+/// The type of a record. 0 is padding and never a record.
 enum RecordType: UInt8 {
     case entry = 1
     case hardState = 2
@@ -189,24 +189,24 @@ enum RecordType: UInt8 {
     case base = 5
     /// Frames before a sequence number are no longer part of the log.
     case trimmed = 6
-    /// A base, and the group's log is empty: what it held behind that index is no part of it.
+    /// Like `base`, but the group's log is also emptied: earlier records after that index no longer count.
     case restart = 7
-    /// What is remembered of another node (`PeerMemory`).
+    /// The last known state of a peer (`PeerMemory`).
     case peer = 8
-    /// Whether this node came back with less than it had and was not given back its state yet.
+    /// Whether this node is resyncing after data loss, or has diverged.
     case standing = 9
 }
 
-/// What stands before a record's payload. The fields' meaning depends on the type.
+/// The header before a record's payload. The meaning of its fields depends on the type.
 struct RecordHeader: Equatable {
     var type: RecordType
-    /// Of an entry: `Entry.Kind`.
+    /// For an entry, its `Entry.Kind`.
     var kind: UInt8 = 0
     var group = GroupID.first
-    /// Of an entry, a commit hint, a base, a restart: the index. Of a hard state: the vote (0 for none). Of an incarnation: the
-    /// number. Of `trimmed`: the sequence number of the first frame kept. Of a peer: its run. Of a standing: its flags.
+    /// For an entry, commit hint, base or restart: the log index. For a hard state: the vote (0 for none). For `incarnation` and
+    /// `peer`: the incarnation. For `trimmed`: the sequence number of the first frame kept. For `standing`: the flags.
     var index: UInt64 = 0
-    /// Of an entry, a hard state, a base, a restart, a peer.
+    /// Used by entries, hard states, bases, restarts and peers.
     var term: UInt64 = 0
     /// Bytes of payload; only entries and peers have any.
     var payloadBytes = 0
@@ -257,7 +257,7 @@ extension RecordHeader {
         return .good(header, checksum: checksum)
     }
 
-    /// Reads the record at the front of `view`, which `decode` found good before; nil when its type is unknown.
+    /// Reads the record at the front of `view`, which `decode` has already verified. Returns nil if its type is unknown.
     static func decode(verified view: ByteView) -> RecordHeader? {
         guard let type = RecordType(rawValue: view[12]) else { return nil }
         return RecordHeader(
@@ -266,6 +266,6 @@ extension RecordHeader {
             payloadBytes: Int(view.integer(at: 4, as: UInt32.self)))
     }
 
-    /// The payload of the record at the front of `view`, which `decode` found good.
+    /// The payload of the verified record at the front of `view`.
     func payload(in view: ByteView) -> ByteView { view.slice(LogFormat.recordHeaderBytes, payloadBytes) }
 }

@@ -14,28 +14,28 @@ package struct InspectedRecord: Equatable, Sendable {
         case base
         case restart
         case trimmed
-        /// What is remembered of another node.
+        /// The last known state of a peer.
         case peer
-        /// Whether the node came back with less than it had.
+        /// Whether the node is resyncing after data loss, or has diverged.
         case standing
-        /// Bytes that nothing can be made of.
+        /// Bytes that cannot be decoded.
         case unreadable
     }
 
-    /// Whether it is what was written.
+    /// The result of verifying it.
     package enum Verdict: Equatable, Sendable {
-        /// The checksum fits.
+        /// The checksum matches.
         case good
-        /// It does not, or the content makes no sense: why.
+        /// The checksum does not match, or the content is invalid.
         case bad(String)
-        /// Not part of the log: an unused segment, the unfinished last frame: why.
+        /// It is not part of the log, such as an unused segment or a torn last frame.
         case unused(String)
     }
 
     package var file: String
     /// Where it begins in the file, in bytes.
     package var offset: Int
-    /// Number of the frame that it lies in (of a segment: of its first frame); 0 when there is none.
+    /// The sequence number of the containing frame, or of a segment's first frame. 0 if there is none.
     package var sequence: UInt64
     package var kind: Kind
     package var group: GroupID?
@@ -43,7 +43,7 @@ package struct InspectedRecord: Equatable, Sendable {
     package var term: Term?
     /// Size in bytes, headers included.
     package var byteCount: Int
-    /// What else there is to say ("vote 2", "3 records").
+    /// Further details, such as "vote 2" or "3 records".
     package var detail: String
     package var verdict: Verdict
     /// The payload of an entry that carries commands.
@@ -62,7 +62,7 @@ package struct InspectedRecord: Equatable, Sendable {
     }
 }
 
-/// Walks a stopped node's log and describes all that it finds, damage included: it never stops at the first error.
+/// Walks a stopped node's log and describes everything in it. It continues after corruption.
 package struct LogInspector {
     private let source: any RecoverySource
     private let secret: LogSecret
@@ -81,8 +81,8 @@ package struct LogInspector {
 
     /// Describes every segment, frame and record in `source`, in order, by calling `body`.
     ///
-    /// - Returns: what recovery would say of the log: nil when it would accept it.
-    /// - Throws: what `source` throws when a file can't be read.
+    /// - Returns: the error that recovery would report for this log, or nil if recovery would accept it.
+    /// - Throws: the error of `source` if a file cannot be read.
     package static func inspect(
         _ source: any RecoverySource, identity: NodeIdentity, body: (InspectedRecord) -> Void
     ) throws(StorageError) -> StorageError? {
@@ -150,7 +150,7 @@ package struct LogInspector {
         }
     }
 
-    /// Describes the frame at the reader's place and its records, and goes behind it.
+    /// Describes the frame at the reader's position and its records, and advances past it.
     private mutating func inspect(
         _ header: FrameHeader, _ reader: SegmentReader, body: (InspectedRecord) -> Void
     ) throws(StorageError) {
@@ -227,7 +227,7 @@ package struct LogInspector {
         return record
     }
 
-    /// Records that are the node's own and no group's.
+    /// Describes a record that belongs to the node and not to a group.
     private func describeOwn(_ header: RecordHeader, _ payload: ByteView) -> (InspectedRecord.Kind, String) {
         switch header.type {
         case .trimmed: return (.trimmed, "frames before \(header.index)")

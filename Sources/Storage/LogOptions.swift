@@ -1,15 +1,15 @@
 import Base
 
-/// Sizes of a write-ahead log. They may change from run to run: a segment's own size stands in its header.
+/// The sizes of a write-ahead log. They may change between restarts, because each segment's header holds its own size.
 package struct LogOptions: Equatable, Sendable {
     /// Size of a segment file in bytes, a multiple of the block size, at least four blocks. An entry that does not fit gets
     /// a segment of its own size.
     package var segmentBytes: Int
-    /// Segments held ready, zeroed, before they are needed.
+    /// How many zeroed segments are prepared in advance.
     package var spareSegments: Int
     /// Segments no longer needed are kept for reuse as long as there are at most this many spares.
     package var recycledSegmentsMax: Int
-    /// Bytes of one frame, about: a frame is closed when the next record would carry it past this.
+    /// The approximate size limit of a frame. A frame is closed when the next record would exceed it.
     package var frameBytesMax: Int
 
     package init(segmentBytes: Int = 64 << 20, spareSegments: Int = 1, recycledSegmentsMax: Int = 4, frameBytesMax: Int = 4 << 20)
@@ -20,7 +20,7 @@ package struct LogOptions: Equatable, Sendable {
         self.frameBytesMax = frameBytesMax
     }
 
-    /// Whether the sizes fit together.
+    /// Stops the process if the sizes are inconsistent.
     func checkInvariants() {
         check(segmentBytes % LogOptions.blockBytes == 0, "a segment is whole blocks")
         check(segmentBytes >= 4 * LogOptions.blockBytes, "a segment has room for its header and some frames")
@@ -30,6 +30,6 @@ package struct LogOptions: Equatable, Sendable {
 
     /// The unit of writing in bytes: frames begin at multiples of it, and a written block is never written again.
     package static let blockBytes = 4096
-    /// The largest payload of one entry in bytes (600 MiB). Whoever accepts commands refuses more at the door.
+    /// The largest payload of one entry (600 MiB). Larger commands are rejected before they reach the log.
     package static let entryBytesMax = 600 << 20
 }

@@ -1,12 +1,12 @@
 import Base
 import Consensus
 
-/// Reads a log at start-up: surveys the segment files, verifies and delivers every frame in order, and decides what the
-/// first bad place is (docs/internals/log-format.md, "Recovery"):
+/// Reads the log at startup. It scans the segment files, verifies and delivers every frame in order, and classifies the first bad
+/// frame (docs/internals/log-format.md):
 ///
-/// - Frames are written one at a time, each durable before the next begins. So only the very last one can be torn.
-/// - Hence a bad frame is a **torn tail**, and cut off, exactly when no trace of a later frame exists: no valid frame
-///   header behind it in its segment, and no later segment in use. Otherwise it is **damage**, and refused.
+/// - Frames are written one at a time, each durable before the next begins. So only the last one can be torn.
+/// - A bad frame is therefore a **torn tail**, and is cut off, exactly if there is no trace of a later frame: no valid frame
+///   header after it in its segment, and no later segment in use. Otherwise it is **corruption**, and recovery fails.
 struct LogRecovery {
     /// A segment file as the survey found it.
     struct File {
@@ -15,7 +15,7 @@ struct LogRecovery {
         var size: Int
         /// Its header, when it is in use.
         var header: SegmentHeader?
-        /// The header of its earlier life, when it is recycled and not in use yet.
+        /// The header from its previous use, if it was recycled and is not in use yet.
         var oldHeader: SegmentHeader?
         /// Why it is not in use.
         var reason = ""
@@ -44,8 +44,8 @@ struct LogRecovery {
         for file in unused { try requireNoFrames(in: file, visitor: &visitor) }
         try replay(&visitor)
         try requireBeginning()
-        try writeLastAgain()
-        try handOver()
+        try repeatLastWrite()
+        try prepareForAppending()
         visitor.progress(bytesDone: report.bytes, bytesTotal: report.bytes)
     }
 
@@ -73,8 +73,8 @@ struct LogRecovery {
         log.nextSegment = (files.last?.number ?? 0) + 1
     }
 
-    /// Only segments from before the log's present beginning are recycled. A file whose old number is not below that was not
-    /// recycled but misnamed, by a hand that moved files about, and its frames may be missed.
+    /// Only segments from before the start of the log are recycled. A file whose old number is not that low was renamed by hand,
+    /// and ignoring it could lose its frames.
     private func requireRecycledFilesAreOld() throws(StorageError) {
         for file in unused {
             guard let old = file.oldHeader else { continue }
@@ -112,8 +112,8 @@ struct LogRecovery {
         }
     }
 
-    /// A file without a valid header of its own is unused, unless a frame of its own is in it: a header is durable before
-    /// any frame is written, so then it is the header that is damaged.
+    /// A file without a valid header for its number is unused, unless it contains a frame with that number. A header is durable
+    /// before any frame is written, so such a frame means that the header is corrupt.
     private mutating func requireNoFrames<Visitor: RecoveryVisitor>(
         in file: File, visitor: inout Visitor
     ) throws(StorageError) {
@@ -152,7 +152,7 @@ struct LogRecovery {
         report.segments = used.count
     }
 
-    /// Delivers the frames of one segment and leaves `log.position` behind the last whole one.
+    /// Delivers the frames of one segment, and leaves `log.position` after the last complete one.
     private mutating func replay<Visitor: RecoveryVisitor>(
         _ file: File, isLast: Bool, visitor: inout Visitor
     ) throws(StorageError) {
@@ -161,7 +161,7 @@ struct LogRecovery {
         reader.skip(LogFormat.blockBytes)
         lastWrite = (file.name, 0, LogFormat.blockBytes)
         var torn: RecoveryReport.TornTail?
-        var told = 0
+        var reportedBytes = 0
         while let block = try reader.peek(LogFormat.frameHeaderBytes),
             let header = FrameHeader.decode(block, secret: log.secret),
             header.belongs(to: file.number, offset: reader.offset), header.sequence == log.nextSequence
@@ -179,9 +179,9 @@ struct LogRecovery {
             }
             lastWrite = (file.name, reader.offset, header.totalBytes)
             reader.skip(header.totalBytes)
-            if reader.bytesRead - told >= 1 << 20 {
-                told = reader.bytesRead
-                visitor.progress(bytesDone: report.bytes + told, bytesTotal: bytesTotal)
+            if reader.bytesRead - reportedBytes >= 1 << 20 {
+                reportedBytes = reader.bytesRead
+                visitor.progress(bytesDone: report.bytes + reportedBytes, bytesTotal: bytesTotal)
             }
         }
         log.position = reader.offset
@@ -190,10 +190,10 @@ struct LogRecovery {
         visitor.progress(bytesDone: report.bytes, bytesTotal: bytesTotal)
     }
 
-    /// Decides about the place where the last segment's frames end: a trace of a later frame makes it damage.
+    /// Checks the end of the last segment's frames. Any trace of a later frame means corruption.
     private mutating func acceptEnd(_ torn: RecoveryReport.TornTail?, of file: File, reader: SegmentReader) throws(StorageError) {
         let end = reader.offset
-        // The header of the torn frame itself is no later frame.
+        // Skip the torn frame's own header.
         if torn != nil { reader.skip(min(LogFormat.blockBytes, file.size - end)) }
         if let later = try reader.findFrame(segment: file.number, secret: log.secret) {
             throw .damaged(
@@ -204,8 +204,8 @@ struct LogRecovery {
         guard let torn else { return }
         meets("tornFrame")
         report.tornTail = torn
-        // What is left of the torn frame must not come alive when its place is written to again and that write is torn
-        // too: its first block is wiped, durably, before anything else happens.
+        // Zero the torn frame's first block, durably, before any other new write. Otherwise a second torn write at the same place
+        // could make its remains valid.
         let block = DiskBlock(capacity: LogFormat.blockBytes)
         block.buffer.append(zeros: LogFormat.blockBytes)
         log.housekeeping.append(.write(name: file.name, offset: end, block: block))
@@ -237,7 +237,7 @@ struct LogRecovery {
         log.nextSequence = frame.sequence + 1
     }
 
-    /// A verified record makes no sense where it stands.
+    /// A record has a valid checksum but is invalid at its position in the log.
     private struct Misplaced: Error {
         var reason: String
     }
@@ -259,8 +259,7 @@ struct LogRecovery {
             visitor.entry(group: header.group, index: index, term: term, kind: kind, payload: payload)
         case .hardState:
             guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote names no node") }
-            let state = HardState(
-                term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
+            let state = HardState(term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
             log.groups[log.slot(of: header.group)].hardState = state
             visitor.hardState(group: header.group, state)
         case .commitHint:
@@ -294,13 +293,13 @@ struct LogRecovery {
         }
     }
 
-    /// Enters an entry in its group's locations.
+    /// Adds an entry to its group's location index.
     private mutating func place(_ header: RecordHeader, at offset: Int) throws(Misplaced) {
         let slot = log.slot(of: header.group)
         let index = LogIndex(header.index)
         let last = log.groups[slot].last
-        // In a log whose beginning was trimmed, the first entry seen of a group may have any index behind its base: where the
-        // group's log ended before stood in the segments that are gone. A later base closes the gap (`requireBeginning`).
+        // In a trimmed log, a group's first entry may have any index after its base, because the earlier entries were in the
+        // removed segments. A later base record closes the gap (`requireBeginning`).
         let isUnknown = trimsBeginning && !log.groups[slot].hasEntries
         guard index > log.groups[slot].base, isUnknown || index <= last.next else {
             throw Misplaced(reason: "entry \(index) of group \(header.group) follows entry \(last)")
@@ -316,9 +315,9 @@ struct LogRecovery {
 
     private var trimsBeginning: Bool { (used.first?.header?.firstSequence ?? 1) > 1 }
 
-    // MARK: The end
+    // MARK: Finishing
 
-    /// Refuses a log whose beginning is missing although nothing says that it may be.
+    /// Rejects a log whose start is missing without a `trimmed` or `base` record that explains it.
     private func requireBeginning() throws(StorageError) {
         guard let first = used.first, let header = first.header else { return }
         if header.firstSequence > trimmedBefore {
@@ -335,10 +334,10 @@ struct LogRecovery {
         }
     }
 
-    /// Has the last write of the log done again, as it is, before anything else. It may have been read from the page cache and not be on the
-    /// disk: its writer was ended before the sync was over, or the sync failed, after which the kernel takes the pages for clean. (What was
-    /// written before it was durable before it began.) Blocks that get the bytes that they have survive a torn write.
-    private func writeLastAgain() throws(StorageError) {
+    /// Repeats the log's last write before anything else. Recovery may have read it from the page cache although it is not on
+    /// disk: the process died before the fsync completed, or the fsync failed and the kernel marked the pages clean. All earlier
+    /// writes were durable before it began. Rewriting identical bytes is safe even if the write is torn.
+    private func repeatLastWrite() throws(StorageError) {
         guard let last = lastWrite else { return }
         let block = DiskBlock(capacity: last.byteCount)
         try source.read(last.file, offset: last.offset, count: last.byteCount, into: block.buffer)
@@ -348,8 +347,8 @@ struct LogRecovery {
         log.housekeeping.insert(.write(name: last.file, offset: last.offset, block: block), at: 0)
     }
 
-    /// Leaves the log ready to append: segments that a crash kept from being removed go, unused files become spares.
-    private mutating func handOver() throws(StorageError) {
+    /// Prepares the log for appending. Retires the segments that a crash left behind, and turns unused files into spares.
+    private mutating func prepareForAppending() throws(StorageError) {
         while log.segments.count > 1, log.segments[1].firstSequence <= trimmedBefore {
             meets("crashWhileRecycling")
             log.retired.append(log.segments.removeFirst())
@@ -361,7 +360,7 @@ struct LogRecovery {
                 file: LogFormat.fileName(segment: needed).text, offset: 0,
                 reason: "it holds entries that are needed, but the log was trimmed behind it")
         }
-        // What this version writes may be unknown to the one that began the segment: it goes on in a new one.
+        // A segment's header bounds the format of its frames, so continue in a new segment if this one is of an older version.
         if let last = used.last, let header = last.header, header.version < LogFormat.version { log.position = last.size }
         for name in leftovers { log.housekeeping.append(.remove(name: name)) }
         for file in unused {
@@ -376,14 +375,14 @@ struct LogRecovery {
 }
 
 extension WriteAheadLog {
-    /// Reads the log in `source` (or finds that there is none yet) and positions it behind its last whole frame.
+    /// Reads the log in `source`, if there is one, and positions it after its last complete frame.
     ///
     /// - Parameters:
-    ///   - identity: whose log it must be.
-    ///   - visitor: takes the records, in order.
-    /// - Returns: the log, ready to append, and what recovery did. Call `flush` at once: the first operations create or
-    ///   tidy up files.
-    /// - Throws: `damaged` (with file and offset), `wrongIdentity`, `unsupportedVersion`, or what `source` throws.
+    ///   - identity: the node that the log must belong to.
+    ///   - visitor: receives the records, in order.
+    /// - Returns: the log, ready to append, and a report. Call `flush` immediately, because the first operations create or clean
+    ///   up files.
+    /// - Throws: `damaged` (with file and offset), `wrongIdentity`, `unsupportedVersion`, or the error of `source`.
     package static func recover<Visitor: RecoveryVisitor>(
         from source: any RecoverySource, identity: NodeIdentity, options: LogOptions, visitor: inout Visitor
     ) throws(StorageError) -> (log: WriteAheadLog, report: RecoveryReport) {

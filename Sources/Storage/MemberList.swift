@@ -1,9 +1,9 @@
 import Base
 
-/// The nodes of the cluster that a directory is of, from its first start on. A node that is started as one of others would count another
-/// majority than its cluster: alone, it would elect itself and take writes. Their addresses are not kept, for those may change.
+/// The ids of the cluster's nodes at a data directory's first start. A node restarted with another list would use the wrong
+/// quorum; alone, it would elect itself and accept writes. Addresses are not stored, because they may change.
 package struct MemberList: Equatable, Sendable, CustomStringConvertible {
-    /// Ascending, and none twice.
+    /// Ascending, without duplicates.
     package let ids: [NodeID]
 
     package init(_ ids: some Sequence<NodeID>) { self.ids = Set(ids).ordered() }

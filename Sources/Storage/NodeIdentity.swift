@@ -1,14 +1,14 @@
 import Base
 
-/// Whose data a directory holds. Drawn once, when the directory is made; kept in the file `identity` and repeated in the
-/// header of every log segment, so that a file that strayed from another node or cluster is refused.
+/// The owner of a data directory, fixed when the directory is created. It is stored in the file `identity` and in every segment
+/// header, so that a file from another node or cluster is rejected.
 package struct NodeIdentity: Equatable, Sendable {
     /// The cluster that the node belongs to.
     package var clusterID: ClusterID
     /// The node.
     package var nodeID: NodeID
-    /// A secret of this log, drawn at random when the directory is made and never sent anywhere: frame headers are
-    /// marked and checksummed with it, so that no client can store bytes that pass for a frame.
+    /// A random secret that never leaves the node. Frame headers are marked and checksummed with it, so that no client can store
+    /// bytes that look like a frame.
     package var salt: UInt64
 
     package init(clusterID: ClusterID, nodeID: NodeID, salt: UInt64) {

@@ -1,31 +1,31 @@
 import Base
 
-/// What a node remembers of another one: its last run, and what it promised in it. Kept in the log, so that a node that comes back with less
-/// than it had is told so, whatever its own disk says.
+/// The last known state of a peer: its latest incarnation and what it acknowledged. It is stored in the log, so that this node
+/// can tell a peer that it lost data, whatever the peer's own disk says.
 package struct PeerMemory: Equatable, Sendable {
-    /// Whom it is about.
+    /// The peer.
     package let node: NodeID
-    /// The last run that was heard of; 0 for none.
+    /// The peer's latest known incarnation; 0 for none.
     package var run = Incarnation(0)
-    /// In this term the node had everything of its log through `index` on its disk.
+    /// In this term, the peer's log was durable through `index`.
     package var term = Term.zero
     package var index = LogIndex.zero
-    /// The newest term in which the node gave its vote to whoever remembers this; zero for none.
+    /// The newest term in which the peer voted for this node; zero for none.
     package var votedIn = Term.zero
-    /// The last run of *this* node in which it spoke with the other one; 0 for none. On disk before it speaks: so the other one never remembers
-    /// a newer run of this node than this, unless this disk forgot something.
+    /// The last incarnation of *this* node that talked to the peer; 0 for none. It is durable before the first message. So if the
+    /// peer remembers a newer incarnation of this node, this node's disk lost data.
     package var knownIn = Incarnation(0)
 
     /// Nothing is known yet.
     package init(node: NodeID) { self.node = node }
 
-    /// Takes note that the node had everything through `index` on disk, in `term`.
+    /// Notes that the peer's log was durable through `index` in `term`.
     package mutating func has(through index: LogIndex, in term: Term) {
         if term > self.term { (self.term, self.index) = (term, index) }
         if term == self.term, index > self.index { self.index = index }
     }
 
-    /// Payload of a record: node, index, term of the vote, own run; run and term stand in its header.
+    /// A record's payload holds node, index, vote term and own incarnation. The peer's incarnation and term are in its header.
     static let payloadBytes = 28
 
     func encode(into buffer: ByteBuffer) {
@@ -35,7 +35,7 @@ package struct PeerMemory: Equatable, Sendable {
         buffer.append(integer: knownIn.rawValue)
     }
 
-    /// From a record's header and payload; nil when they are not one.
+    /// Decodes a record's header fields and payload. Returns nil if they are invalid.
     init?(run: UInt64, term: UInt64, payload: ByteView) {
         var reader = ByteReader(payload)
         guard payload.count == PeerMemory.payloadBytes, let node = reader.integer(UInt32.self), node > 0,
@@ -59,12 +59,12 @@ extension LogFormat {
 }
 
 extension WriteAheadLog {
-    /// What is remembered of `node`.
+    /// The last known state of `node`.
     package func memory(of node: NodeID) -> PeerMemory { memories.first { $0.node == node } ?? PeerMemory(node: node) }
 
-    /// Appends what is remembered of a node, in the place of what was, if it differs.
+    /// Appends a peer's state if it has changed. It replaces the earlier one.
     ///
-    /// - Parameter isAwaited: whether `Durable.standing` is to follow.
+    /// - Parameter isAwaited: whether to report `Durable.standing` once it is durable.
     package func append(memory: PeerMemory, isAwaited: Bool = false) {
         if memories.contains(memory) { return check(!isAwaited, "only what is new is waited for") }
         remember(memory)
@@ -72,7 +72,7 @@ extension WriteAheadLog {
         if isAwaited { acknowledge(.standing) }
     }
 
-    /// Whether anything was ever written down about `node`.
+    /// Whether the log has any state of `node`.
     package func remembers(_ node: NodeID) -> Bool { memories.contains { $0.node == node } }
 
     func remember(_ memory: PeerMemory) {
@@ -89,7 +89,7 @@ extension WriteAheadLog {
         appendRecord(header, payload: payload.view)
     }
 
-    /// Appends whether this node came back with less than it had and was not given back its state yet.
+    /// Appends whether this node lost data and is resyncing.
     package func append(isReturning: Bool) {
         if self.isReturning == isReturning { return }
         self.isReturning = isReturning
@@ -109,7 +109,7 @@ extension WriteAheadLog {
         appendRecord(RecordHeader(type: .standing, index: flags))
     }
 
-    /// States again what must outlive the segments that go.
+    /// Appends the peer states and flags again, before the segments that hold them are removed.
     func restateMemories() {
         for memory in memories { append(record: memory) }
         if isReturning || isDiverged { appendStanding() }

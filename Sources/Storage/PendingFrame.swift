@@ -1,13 +1,13 @@
 import Base
 import Consensus
 
-/// A frame on its way to the disk: its bytes, and what its completion means. Reused with its block.
+/// A frame that is not durable yet: its bytes, and what to do when its write completes. It is reused with its block.
 final class PendingFrame {
     /// An entry in the frame, for the location index.
     struct EntryPlace {
         var group: GroupID
         var index: UInt64
-        /// Of the record's header, in bytes from the frame's start.
+        /// The offset of the record's header in the frame.
         var offset: Int
         var payloadBytes: Int
     }
@@ -26,7 +26,7 @@ final class PendingFrame {
     /// Segments that are no longer needed when the frame is durable, oldest first.
     var retires: [LogSegment] = []
 
-    /// - Parameter capacity: of the block in bytes; it grows when more is appended.
+    /// - Parameter capacity: the block's initial size in bytes. It grows as needed.
     init(capacity: Int, secret: LogSecret) {
         block = DiskBlock(capacity: capacity)
         self.secret = secret
@@ -61,7 +61,7 @@ final class PendingFrame {
         }
     }
 
-    /// Completes the header and pads the frame for its place at `offset` of `segment`.
+    /// Completes the header and pads the frame, for writing at `offset` of `segment`.
     func close(segment: UInt64, offset: Int) {
         check(offset % LogFormat.blockBytes == 0, "a frame begins at a block")
         let buffer = block.buffer

@@ -1,22 +1,22 @@
 import Base
 import Consensus
 
-/// Takes what recovery finds in the log, record by record, in the order in which it was appended. What is delivered is
-/// verified. When recovery throws in the end, everything delivered is to be thrown away.
+/// Receives the log's records during recovery, verified and in the order in which they were appended. If recovery throws, the
+/// visitor must discard everything that it received.
 package protocol RecoveryVisitor {
-    /// An entry. An index at or below the group's last one replaces the log from there on. `payload` is valid during the
-    /// call. Indexes are contiguous, except that the first entry seen of a group may have any index when the log was
-    /// compacted: then a `base` follows at some point and, in the end, every entry behind the base was delivered.
+    /// An entry. An index at or below the group's last one replaces the log from there on. `payload` is valid only during the
+    /// call. Indexes are contiguous, except that in a compacted log a group's first entry may have any index. A `base` then
+    /// follows later, and every entry after that base is delivered.
     mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Entry.Kind, payload: ByteView)
     /// The group's hard state from here on.
     mutating func hardState(group: GroupID, _ state: HardState)
     /// Entries through `index` were known to be committed when this was written.
     mutating func commitHint(group: GroupID, index: LogIndex)
-    /// Everything through `index` is covered by a state file: the group's log begins behind it.
+    /// A state file covers everything through `index`, and the group's log starts after it.
     mutating func base(group: GroupID, index: LogIndex, term: Term)
-    /// Everything through `index` is covered by a state file, and the group's log is empty behind it.
+    /// A state file covers everything through `index`, and the group's log is now empty.
     mutating func restart(group: GroupID, index: LogIndex, term: Term)
-    /// The node's run from here on.
+    /// The node's incarnation from here on.
     mutating func incarnation(_ incarnation: Incarnation)
     /// How far recovery is, in bytes of segment files. Called about once per MiB.
     mutating func progress(bytesDone: Int, bytesTotal: Int)
@@ -24,8 +24,8 @@ package protocol RecoveryVisitor {
 
 /// What recovery did besides delivering records.
 package struct RecoveryReport: Equatable, Sendable {
-    /// The last frame, which was being written when the node went down, and was cut off: it had not been acknowledged
-    /// (or is damaged in a way that can't be told from that; see docs/internals/log-format.md).
+    /// The last frame, which was being written when the node went down, and was cut off. It had not been acknowledged, unless it
+    /// is corrupt in a way that looks the same (docs/internals/log-format.md).
     package struct TornTail: Equatable, Sendable, CustomStringConvertible {
         package var file: String
         /// Where the frame begins, in bytes.

@@ -1,14 +1,14 @@
 import Base
 
-/// Reads one segment file front to back, in pieces of a MiB or more, holding no more than the frame at hand.
+/// Reads one segment file sequentially, in chunks of at least 1 MiB. It buffers little more than the current frame.
 final class SegmentReader {
     private static let pieceBytes = 1 << 20
 
     private let source: any RecoverySource
     let name: FileName
-    /// Of the file, in bytes.
+    /// The file's size in bytes.
     let size: Int
-    /// Where in the file the reader stands, in bytes.
+    /// The reader's position in the file.
     private(set) var offset = 0
     /// The bytes from `offset` on that are already read.
     private let buffer: ByteBuffer
@@ -48,8 +48,7 @@ final class SegmentReader {
         offset += count
     }
 
-    /// The first frame header of segment `number` at the reader's block or a later one, with where it is. The reader goes there,
-    /// or to the end.
+    /// Finds the next frame header of segment `number`, from the current block on. The reader moves there, or to the end.
     func findFrame(segment number: UInt64, secret: LogSecret) throws(StorageError) -> (header: FrameHeader, offset: Int)? {
         while let block = try peek(LogFormat.frameHeaderBytes) {
             if let header = FrameHeader.decode(block, secret: secret), header.belongs(to: number, offset: offset) {

@@ -1,15 +1,14 @@
 import Base
 import Consensus
 
-// Letting go of what state files cover. In the stream: the group's base; then, when segments become free, everything
-// that must outlive them is stated again (hard states, bases, hints, the incarnation, memories), and last the record that cuts
-// the log's beginning off. Files go only when that is durable, oldest first, so a crash leaves either all or a
-// contiguous rest.
+// Log compaction. The group's new base is appended first. If that frees segments, everything that must outlive them is appended
+// again (hard states, bases, commit hints, the incarnation and peer states), followed by a `trimmed` record. The files are
+// removed only once that record is durable, oldest first, so a crash always leaves a contiguous log.
 
 extension WriteAheadLog {
-    /// Says that a durable state file covers `group` through `index`, whose entry has `term`: entries through there are no
-    /// longer needed. Segments that hold nothing else are recycled or removed by operations of later flushes. An index
-    /// behind the group's last entry empties its log; it continues at `index + 1` (thesis, section 5.3, InstallSnapshot).
+    /// Discards the entries of `group` through `index` (of `term`), which a durable state file covers. Later flushes recycle or
+    /// remove the segments that become free. An index after the group's last entry empties its log, which continues at `index +
+    /// 1` (thesis, section 5.3, InstallSnapshot).
     package func compact(group: GroupID, through index: LogIndex, term: Term) {
         let slot = slot(of: group)
         guard index > groups[slot].base else { return }
@@ -21,8 +20,8 @@ extension WriteAheadLog {
         groups[slot].checkInvariants()
     }
 
-    /// Says that a durable state file covers `group` through `index`, whose entry has `term`, and that nothing behind it in
-    /// the log counts: it was of another history. The log is empty and goes on at `index + 1` (paper, Figure 13, step 7).
+    /// Discards the whole log of `group`, because it conflicts with a durable state file that ends at `index` (of `term`). The
+    /// log continues at `index + 1` (paper, Figure 13, step 7).
     package func restart(group: GroupID, behind index: LogIndex, term: Term) {
         let slot = slot(of: group)
         check(index >= groups[slot].base, "a log begins anew behind its base")
@@ -45,9 +44,7 @@ extension WriteAheadLog {
         for log in groups {
             if let segment = log.locations.firstSegment { firstNeeded = min(firstNeeded, segment) }
         }
-        let free = segments.prefix {
-            $0.number < firstNeeded
-        }
+        let free = segments.prefix { $0.number < firstNeeded }
         guard !free.isEmpty else { return }
         meets("segmentsLetGo")
         segments.removeFirst(free.count)
@@ -67,22 +64,22 @@ extension WriteAheadLog {
     }
 }
 
-// How much there is to let go of.
+// Sizes that decide when and how far to compact.
 
 extension WriteAheadLog {
-    /// Bytes of the log from behind entry `index` of `group` to its last durable entry.
+    /// The bytes of log after entry `index` of `group`, through its last durable entry.
     package func bytes(behind index: LogIndex, of group: GroupID) -> Int {
         guard let slot = groups.firstIndex(where: { $0.group == group }) else { return 0 }
         return groups[slot].locations.bytes(from: index.rawValue + 1)
     }
 
-    /// The last entry of `group` that may go when at least `bytes` of the log behind it are kept; zero when there is none.
+    /// The last entry of `group` that can be discarded while keeping at least `bytes` of log. Zero if there is none.
     package func lastIndex(keeping bytes: Int, of group: GroupID) -> LogIndex {
         guard let slot = groups.firstIndex(where: { $0.group == group }) else { return .zero }
         return LogIndex(groups[slot].locations.lastIndex(keeping: bytes))
     }
 
-    /// The base of `group`: entries through it are gone or may go; with its term.
+    /// The index and term of the last compacted entry of `group`.
     package func base(of group: GroupID) -> (index: LogIndex, term: Term) {
         guard let slot = groups.firstIndex(where: { $0.group == group }) else { return (.zero, .zero) }
         return (groups[slot].base, groups[slot].baseTerm)

@@ -1,31 +1,31 @@
 import Base
 import Consensus
 
-// Leaving segments that can't be read any more, while their entries' effects are in memory. A start would refuse them, wherever in them the damage
-// is; so they have to go as a whole. The log goes on in a new segment at once. When a state file covers the last entry in the old ones,
-// they go as any that are no longer needed, and are not used again.
+// Abandoning segments that became unreadable while the node still has their effects in memory. Recovery would reject them
+// wherever the corruption is, so they must be removed entirely. The log continues in a new segment immediately. Once a state file
+// covers the last entry in the old segments, they are removed and never recycled.
 
 extension WriteAheadLog {
-    /// Goes on in a new segment.
+    /// Abandons all current segments and continues in a new one.
     package func leaveSegments() {
         guard let last = segments.last, last.number > leftThrough, let incarnation else { return }
         meets("segmentsLeft")
         leftThrough = last.number
-        // A frame, so that the new segment comes though nothing else is written.
+        // Append a record, so that the new segment starts even if the node is idle.
         appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue))
     }
 
-    /// The last entry of `group` that lies in a segment that was left, zero when there is none: once a state file covers it,
-    /// `compact` and `trimLeft` let them go. Nil while the new segment is not in use yet.
+    /// The last entry of `group` in an abandoned segment, or zero. Once a state file covers it, `compact` and `trimLeft` remove
+    /// those segments. Nil until the new segment is in use.
     package func lastLeft(of group: GroupID) -> LogIndex? {
         guard leftThrough > 0, let last = segments.last, last.number > leftThrough else { return nil }
         let index = groups.first { $0.group == group }?.locations.last(throughSegment: leftThrough)
         return index.map { LogIndex($0) } ?? .zero
     }
 
-    /// Lets go of the segments that hold no entry any more that is needed.
+    /// Releases the segments that hold no needed entry.
     ///
-    /// - Returns: whether all that were left are gone from the disk.
+    /// - Returns: whether all abandoned segments have been removed from the disk.
     package func trimLeft() -> Bool {
         trim()
         let frames = waiting + [building, writing?.frame].compactMap { $0 }

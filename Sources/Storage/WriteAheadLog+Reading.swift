@@ -1,7 +1,7 @@
 import Base
 import Consensus
 
-/// A read of entries that is under way.
+/// A read of entries that is in progress.
 struct PendingRead {
     var operation: UInt64
     var group: GroupID
@@ -21,7 +21,7 @@ struct PendingRead {
     }
 }
 
-// Reading entries back that have left the cache of `Raft`.
+// Reading entries that are no longer in the cache of `Raft`.
 
 extension WriteAheadLog {
     /// Entries read back.
@@ -29,7 +29,7 @@ extension WriteAheadLog {
         package var group: GroupID
         /// The index that was asked for.
         package var from: LogIndex
-        /// Contiguous from `from`. Fewer than were asked for, even none, when the log was cut below them since.
+        /// Contiguous from `from`. There may be fewer than requested, or none, if the log was truncated meanwhile.
         package var entries: [Entry]
     }
 
@@ -39,8 +39,8 @@ extension WriteAheadLog {
         return LogIndex(groups[slot].locations.first)...LogIndex(groups[slot].locations.last)
     }
 
-    /// Asks for durable entries of `group` from index `from` on, as many as lie together within about `bytesMax` bytes,
-    /// one at least.
+    /// Requests durable entries of `group` from index `from` on: as many as fit in about `bytesMax` contiguous bytes, but at
+    /// least one.
     ///
     /// - Returns: the number of the read operation; `entriesRead` takes its bytes. Nil when `from` is not (or no longer,
     ///   or not yet durably) in the log.
@@ -91,7 +91,7 @@ extension WriteAheadLog {
         return EntriesRead(group: read.group, from: read.from, entries: entries)
     }
 
-    /// Read operation `number` was refused: nobody waits for its bytes.
+    /// Forgets read operation `number`, which failed.
     package func forgetRead(_ number: UInt64) { reads.removeAll { $0.operation == number } }
 
     private func entry(

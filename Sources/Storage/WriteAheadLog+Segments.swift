@@ -3,12 +3,12 @@ import Base
 /// A segment file that is not in use yet.
 struct SpareSegment: Equatable {
     var file: LogSegment
-    /// The `create` under way, or nil when the file is there.
+    /// The pending `create` operation, or nil once the file exists.
     var creation: UInt64?
 }
 
-// How segments come and go. Numbers of segments in use ascend; a file gets a number above all others when it is created
-// or recycled, so a number that has held frames never comes again.
+// Creating, recycling and removing segments. The numbers of the segments in use ascend. A created or recycled file gets a number
+// above all others, so a number that has held frames is never reused.
 
 extension WriteAheadLog {
     /// Bytes of all segment files, spares included.
@@ -26,9 +26,9 @@ extension WriteAheadLog {
     /// The files of a log that is idle, for checkers.
     package var fileNames: [FileName] { (segments + spares.map(\.file) + retired).map(\.name) }
 
-    /// Makes sure that `frame` fits behind `position` of the last segment, taking the next segment into use if need be.
+    /// Makes sure that `frame` fits at `position` in the last segment, and starts the next segment if it does not.
     ///
-    /// - Returns: false when that segment is not ready yet (it is asked for).
+    /// - Returns: false if that segment is not ready yet. It is then requested.
     func makePlace(for frame: PendingFrame, into operations: inout [DiskOperation]) -> Bool {
         if let current = segments.last, current.number > leftThrough, position + frame.totalBytes <= current.byteCount {
             return true
@@ -45,14 +45,15 @@ extension WriteAheadLog {
         return true
     }
 
-    /// Where room is short, the last segment is for what makes the log shorter: without a place for that it could never go on.
+    /// When disk space is low, the last spare is reserved for the records that compact the log. Without space for those, the log
+    /// could never shrink.
     private var isLastSpareKept: Bool {
-        // The one in use can't go before another one is.
+        // The current segment cannot be removed until another one is in use.
         if !keepsFewSpares || segments.count < 2 || spares.count(where: { $0.creation == nil }) > 1 { return false }
         return !(waiting + [building].compactMap { $0 }).contains { !$0.retires.isEmpty }
     }
 
-    /// Takes a spare into use: its header is written and durable before any frame is.
+    /// Starts using a spare. Its header is durable before any frame is written.
     private func use(_ file: LogSegment, firstSequence: UInt64, into operations: inout [DiskOperation]) {
         check(segments.last.map { $0.number < file.number } ?? true, "numbers of segments in use ascend")
         check(segments.last.map { $0.firstSequence <= firstSequence } ?? true, "frames ascend over the segments")
@@ -67,7 +68,7 @@ extension WriteAheadLog {
         position = LogFormat.blockBytes
     }
 
-    /// Gives new numbers to the spares that lie below the segment in use (an oversized segment overtook them).
+    /// Renumbers the spares whose numbers are below the current segment's, which happens after an oversized segment.
     func renumberSpares(into operations: inout [DiskOperation]) {
         guard let current = segments.last else { return }
         for spare in spares.indices where spares[spare].creation == nil && spares[spare].file.number < current.number {
@@ -86,7 +87,7 @@ extension WriteAheadLog {
     }
 
     private func sortSpares() {
-        // Every turn comes by here.
+        // Fast path: this runs in every turn.
         if spares.indices.dropFirst().allSatisfy({ spares[$0 - 1].file.number < spares[$0].file.number }) { return }
         spares = spares.ordered { $0.file.number < $1.file.number }
     }
@@ -111,7 +112,7 @@ extension WriteAheadLog {
         create(byteCount: byteCount, into: &operations)
     }
 
-    /// Bytes of the segment that is made where there is no room for another one: enough for what lets go of others.
+    /// The size of the segment that is created when there is no space for a normal one. It is enough for the compaction records.
     private static let smallSegmentBytes = 256 << 10
 
     private func create(byteCount: Int, into operations: inout [DiskOperation]) {
@@ -121,22 +122,22 @@ extension WriteAheadLog {
         spares.append(SpareSegment(file: file, creation: number))
     }
 
-    /// Takes the completion of an operation that may be the creation of a spare.
+    /// Marks a spare as ready if this operation created it.
     func spareCompleted(operation: UInt64) {
         guard let spare = spares.firstIndex(where: { $0.creation == operation }) else { return }
         spares[spare].creation = nil
     }
 
-    /// Where room is short one more is wanted, as the last one is kept.
+    /// When disk space is low, one more spare is needed, because the last one is reserved.
     private var sparesMin: Int { options.spareSegments + (keepsFewSpares ? 1 : 0) }
     private var sparesMax: Int { keepsFewSpares ? sparesMin : options.recycledSegmentsMax }
 
-    // MARK: full disks
+    // MARK: Full disks
 
     /// Whether there is a segment that could be used now.
     package var isSpareReady: Bool { spares.contains { $0.creation == nil } }
 
-    /// Whether something was appended for which there is no segment, and none is being made.
+    /// Whether a pending frame fits in no segment, and none is being created.
     package var isWithoutPlace: Bool {
         guard writing == nil, !spares.contains(where: { $0.creation != nil }), let frame = waiting.first ?? building else {
             return false
@@ -148,7 +149,7 @@ extension WriteAheadLog {
             || !spares.contains { $0.creation == nil && $0.file.byteCount >= LogFormat.blockBytes + frame.totalBytes }
     }
 
-    /// The disk had no room for a segment. False when the operation was something else.
+    /// Handles a segment creation that failed because the disk is full. Returns false if the operation was something else.
     package func segmentRefused(_ operation: UInt64) -> Bool {
         guard let spare = spares.firstIndex(where: { $0.creation == operation }) else { return false }
         meets("segmentRefused")
@@ -157,11 +158,11 @@ extension WriteAheadLog {
         return true
     }
 
-    /// There may be room again.
+    /// Allows creating segments again, because the disk may have free space now.
     package func askForSegments() { lacksRoom = false }
 
-    /// Recycles or removes segments that are no longer part of the log, oldest first, so that what is left is always
-    /// contiguous. One that is still being read waits.
+    /// Recycles or removes retired segments, oldest first, so that the remaining ones are always contiguous. A segment that is
+    /// still being read waits.
     func recycle(into operations: inout [DiskOperation]) {
         while let oldest = retired.first, !reads.contains(where: { $0.segment.number == oldest.number }) {
             retired.removeFirst()

@@ -3,43 +3,43 @@ import Consensus
 
 /// A node's write-ahead log, shared by its groups.
 ///
-/// The owner appends as it goes and calls `flush` at the end of each turn; that emits at most one frame, and none while
-/// the frame before is still being written: what is appended meanwhile gathers for the next one (group commit).
-/// `completed` takes each finished operation and says what became durable.
+/// The caller appends records and calls `flush` at the end of each turn (event loop iteration). A flush emits at most one frame,
+/// and none while the previous frame is still being written. Records appended meanwhile are batched into the next frame (group
+/// commit). The caller passes each finished operation to `completed`, which reports what became durable.
 package final class WriteAheadLog {
     /// Something that became durable, in the order in which it was appended.
     package enum Durable: Equatable, Sendable {
-        /// `Persist` number `sequence` of `group`, entirely.
+        /// All of `Persist` number `sequence` of `group`.
         case persist(group: GroupID, sequence: UInt64)
-        /// The start of this run.
+        /// The start of this incarnation.
         case incarnation(Incarnation)
-        /// What a node has to know of itself or another one before it speaks.
+        /// A peer state or data loss flag that must be durable before the node sends messages.
         case standing
     }
 
-    /// Whose log it is.
+    /// The owner of the log.
     package let identity: NodeIdentity
     let options: LogOptions
     let secret: LogSecret
 
     /// Ascending by group.
     var groups: [GroupLog] = []
-    /// The run appended last.
+    /// The incarnation that was appended last.
     var incarnation: Incarnation?
-    /// What is remembered of other nodes, in order of their ids.
+    /// The last known states of the peers, by ascending id.
     var memories: [PeerMemory] = []
-    /// This node came back with less than it had and was not given back its state yet.
+    /// This node lost data and has not finished resyncing.
     package internal(set) var isReturning = false
     /// This node's state differs from the majority's, so its state files must not be used or served.
     package internal(set) var isDiverged: Bool = false
 
-    /// Number of the next operation, over everything that this log emits in this run.
+    /// The number of the next disk operation in this incarnation.
     var nextOperation: UInt64 = 1
-    /// Number of the next frame to be begun.
+    /// The sequence number of the next frame.
     var nextSequence: UInt64 = 1
-    /// The frame that takes records, if one is begun.
+    /// The frame that new records are appended to, if any.
     var building: PendingFrame?
-    /// Frames that are full and wait for their turn, oldest first. All come before `building`.
+    /// Full frames that wait to be written, oldest first. All come before `building`.
     var waiting: [PendingFrame] = []
     /// The frame that is being written.
     var writing: (frame: PendingFrame, operation: UInt64)?
@@ -52,27 +52,29 @@ package final class WriteAheadLog {
     var segments: [LogSegment] = []
     /// Where in the last segment the next frame goes, in bytes.
     var position = 0
-    /// Segments through this number take no more frames, and are not recycled: something in them can't be read.
+    /// Segments through this number are abandoned because part of them is unreadable. They get no more frames and are not
+    /// recycled.
     var leftThrough: UInt64 = 0
-    /// Operations that remove those.
+    /// The pending operations that remove abandoned segments.
     var removals: [UInt64] = []
-    /// Bytes of all frames that were given to the disk in this run.
+    /// The bytes of all frames written in this incarnation.
     package private(set) var writtenBytes = 0
-    /// Zeroed or recycled files that no frame was written to under their number.
+    /// Zeroed or recycled files that hold no frame under their current number.
     var spares: [SpareSegment] = []
-    /// The disk had no room for another segment, and is not asked again before `askForSegments`.
+    /// The disk was too full for another segment. No more are requested until `askForSegments`.
     var lacksRoom = false
-    /// Others need the room of segments that are ready but not needed yet: one of them is enough.
+    /// Disk space is low, so only the minimum of spare segments is kept.
     package var keepsFewSpares = false
-    /// How many more may be made for now, where room is needed for the state file that makes this log shorter; nil: as many as are wanted.
+    /// How many more segments may be created while disk space is reserved for the state file that will compact this log. Nil
+    /// means no limit.
     package var segmentsAllowed: Int?
     /// Number for the next file that is created or renamed.
     var nextSegment: UInt64 = 1
-    /// Segments cut off from the log, to be recycled or removed, oldest first.
+    /// Segments that are no longer part of the log and wait to be recycled or removed, oldest first.
     var retired: [LogSegment] = []
-    /// What recovery found to do before anything else.
+    /// Operations from recovery that the first `flush` emits before all others.
     var housekeeping: [DiskOperation.Action] = []
-    /// Reads under way.
+    /// Reads in progress.
     var reads: [PendingRead] = []
 
     /// An empty log. `recover` fills it.
@@ -85,8 +87,8 @@ package final class WriteAheadLog {
 
     // MARK: Appending
 
-    /// Appends one ordered write of a group. `persist.entries` begin at most one behind the group's last entry; at or
-    /// below it they replace the log from there on.
+    /// Appends one write of a group. `persist.entries` start at most one past the group's last entry. If they start earlier, they
+    /// replace the log from there on.
     package func append(_ persist: RaftEffects.Persist, group: GroupID) {
         let slot = slot(of: group)
         var wrote = false
@@ -100,14 +102,14 @@ package final class WriteAheadLog {
             wrote = true
         }
         if persist.commitHint > groups[slot].commitHint || !wrote {
-            // With nothing else to write, the hint stands for the persist, so that its turn in the order is kept.
+            // An otherwise empty persist still needs a record, so that it completes in order.
             groups[slot].commitHint = max(persist.commitHint, groups[slot].commitHint)
             appendRecord(RecordHeader(type: .commitHint, group: group, index: groups[slot].commitHint.rawValue))
         }
         acknowledge(.persist(group: group, sequence: persist.sequence))
     }
 
-    /// Appends what is known to be committed, unless it is there. Otherwise it goes with the next write, which an idle node doesn't have.
+    /// Appends the commit index if it has advanced. Normally the next write carries it, but an idle node has no next write.
     package func append(commitHint: LogIndex, group: GroupID) {
         let slot = slot(of: group)
         if commitHint <= groups[slot].commitHint { return }
@@ -115,7 +117,7 @@ package final class WriteAheadLog {
         appendRecord(RecordHeader(type: .commitHint, group: group, index: commitHint.rawValue))
     }
 
-    /// Appends the start of this run. The node must not speak in its name before it is durable.
+    /// Appends the start of this incarnation. The node must not use the incarnation in messages until it is durable.
     package func append(incarnation: Incarnation) {
         check(self.incarnation.map { $0 < incarnation } ?? true, "incarnations only grow")
         self.incarnation = incarnation
@@ -123,8 +125,8 @@ package final class WriteAheadLog {
         acknowledge(.incarnation(incarnation))
     }
 
-    /// Appends an empty frame behind everything else, unless the log already ends in one. It makes later damage to the
-    /// last records detectable (a damaged last frame looks like a torn one); an owner that is idle or about to stop calls it.
+    /// Appends an empty frame, unless the log already ends in one. A corrupt last frame looks like a torn write, so the seal
+    /// makes later corruption of the last records detectable. The node calls this when it is idle or about to stop.
     package func seal() {
         if endsInSeal { return }
         closeBuilding()
@@ -132,14 +134,14 @@ package final class WriteAheadLog {
         endsInSeal = true
     }
 
-    /// Bytes appended and not yet durable; whoever accepts work holds back when they are too many.
+    /// Bytes that are appended but not yet durable. The node applies backpressure when there are too many.
     package var pendingBytes: Int {
         var bytes = (building?.totalBytes ?? 0) + (writing?.frame.totalBytes ?? 0)
         for frame in waiting { bytes += frame.totalBytes }
         return bytes
     }
 
-    /// Whether a frame is on its way to the disk.
+    /// Whether a frame is being written.
     package var isWriting: Bool { writing != nil }
 
     /// Whether everything appended is durable.
@@ -158,7 +160,7 @@ package final class WriteAheadLog {
                 type: .hardState, group: groups[slot].group, index: UInt64(state.vote?.rawValue ?? 0), term: state.term.rawValue))
     }
 
-    /// Cuts the group's log so that the entry at `index` comes next.
+    /// Truncates the group's log so that the entry at `index` comes next.
     private func makeRoom(for index: LogIndex, slot: Int) {
         check(index > groups[slot].base, "what a state file covers is never replaced")
         check(index <= groups[slot].last.next, "a group's entries are contiguous")
@@ -171,8 +173,8 @@ package final class WriteAheadLog {
         }
     }
 
-    /// Takes the places of the group's entries for which `condition` holds out of the frames that are not durable yet: when
-    /// they are, those entries are no longer part of the log.
+    /// Removes the locations of the matching entries from the pending frames, because those entries are no longer part of the
+    /// log.
     func forgetPending(slot: Int, where condition: (UInt64) -> Bool) {
         let group = groups[slot].group
         for frame in waiting { frame.entries.removeAll { $0.group == group && condition($0.index) } }
@@ -200,10 +202,10 @@ package final class WriteAheadLog {
         frame.append(header, payload: payload)
     }
 
-    /// Size that a frame does not exceed, unless a single record does, in bytes.
+    /// The size limit of a frame in bytes. Only a frame with a single record may exceed it.
     private var frameBytesLimit: Int { min(options.frameBytesMax, options.segmentBytes - LogFormat.blockBytes) }
 
-    /// Has `event` reported when everything appended so far is durable.
+    /// Reports `event` once everything appended so far is durable.
     func acknowledge(_ event: Durable) {
         guard let frame = building else { unreachable("what is acknowledged was written") }
         frame.durable.append(event)
@@ -223,7 +225,7 @@ package final class WriteAheadLog {
         building = nil
     }
 
-    /// Position of `group` in `groups`, which it is added to when it is new.
+    /// The position of `group` in `groups`. Adds the group if it is new.
     func slot(of group: GroupID) -> Int {
         var slot = 0
         while slot < groups.count, groups[slot].group < group { slot += 1 }
@@ -252,7 +254,7 @@ package final class WriteAheadLog {
 
     private func writeFrame(into operations: inout [DiskOperation]) -> UInt64? {
         if writing != nil { return nil }
-        // A frame that must wait for a segment stays open and gathers.
+        // A frame that waits for a segment stays open and takes more records.
         guard let frame = waiting.first ?? building, makePlace(for: frame, into: &operations) else { return nil }
         if waiting.isEmpty { building = nil } else { waiting.removeFirst() }
         let segment = segments[segments.count - 1]
@@ -265,7 +267,7 @@ package final class WriteAheadLog {
         return number
     }
 
-    /// Numbers an operation and appends it. The log numbers all operations of its node: state files have theirs from here.
+    /// Numbers an operation and appends it. All of a node's disk operations are numbered here, including those on state files.
     package func emit(_ action: DiskOperation.Action, into operations: inout [DiskOperation]) -> UInt64 {
         let number = nextOperation
         nextOperation += 1
@@ -273,8 +275,8 @@ package final class WriteAheadLog {
         return number
     }
 
-    /// Takes the completion of an operation other than `read`, and appends what it made durable to `durable`. Those that the
-    /// log did not ask for itself are passed over.
+    /// Handles the completion of an operation other than `read`, and appends what became durable to `durable`. Ignores operations
+    /// that are not the log's own.
     package func completed(number: UInt64, durable: inout [Durable]) {
         check(number > 0 && number < nextOperation, "only what was emitted completes")
         if let current = writing, current.operation == number {

@@ -1,12 +1,13 @@
 import Base
 
-/// What holds between the members of a group, over its whole history (paper, Figure 3, and its changes of members). Fed by a test that sees all
-/// members. Each call answers what does not hold, in words, or nil. The simulator uses the same checkers one by one.
+/// Checks the safety properties across all members of a group and its whole history (paper, Figure 3, plus membership changes). A
+/// test that sees all members feeds it. Each call returns a description of a violation, or nil. The simulator uses the same
+/// checkers individually.
 package struct ClusterInvariants: Sendable {
     private var elections = ElectionSafety()
     private var committed = CommittedLog()
     private var contents = CommittedContents()
-    /// Committed configurations, with a term that their commitment is not later than.
+    /// The committed configurations, each with an upper bound on the term in which it was committed.
     private var configurations: [(configuration: Configuration, seenInTerm: Term)] = []
 
     package init() {}
@@ -14,7 +15,7 @@ package struct ClusterInvariants: Sendable {
     /// The last committed entry that was seen.
     package var lastIndex: LogIndex { committed.lastIndex }
 
-    /// A member after a step: one leader in a term, and it has every entry that was committed before its term.
+    /// Checks a member after a step: a term has one leader, and that leader has every entry committed in earlier terms.
     package mutating func observe(_ raft: Raft) -> String? {
         guard raft.role == .leader else { return nil }
         do throws(InvariantViolation) {
@@ -26,7 +27,7 @@ package struct ClusterInvariants: Sendable {
         return removalViolation(raft)
     }
 
-    /// Whoever was removed is never elected again.
+    /// A removed member is never elected again.
     private func removalViolation(_ raft: Raft) -> String? {
         let id = raft.options.id
         guard let known = configurations.last(where: { $0.seenInTerm < raft.term })?.configuration, id <= known.newestID,

@@ -1,18 +1,18 @@
 import Base
 
-/// What the committed entries hold: the same on every member, and of the voters one at a time is changed (thesis, section 4.1).
+/// Checks that a committed entry has the same payload on every member, and changes at most one voter (thesis, section 4.1).
 package struct CommittedContents: Sendable {
-    /// By index; nil where nobody showed the entry.
+    /// Payload digests by index. Nil for entries that no node has reported.
     private var digests: [UInt64?] = []
     /// The index of the first of them.
     private var first: LogIndex?
-    /// The newest configuration, unless entries behind it were passed over.
+    /// The newest configuration. Nil if later entries were skipped.
     private var configuration: Configuration?
 
-    /// Of a log in which nothing was seen yet.
+    /// Starts with no known entries.
     package init() {}
 
-    /// `node` takes `entry` for committed.
+    /// Notes that `node` considers `entry` committed.
     package mutating func commits(_ node: NodeID, _ entry: Entry) throws(InvariantViolation) {
         let first = self.first ?? entry.index
         self.first = first

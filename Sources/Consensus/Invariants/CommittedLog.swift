@@ -2,7 +2,7 @@ import Base
 
 /// A log as a checker sees it: which term the entry at an index has.
 package protocol LogReader {
-    /// What the log begins after: a state file covers everything through it. Zero for a whole log.
+    /// The index just before the first entry. A state file covers everything through it. Zero if the log was never compacted.
     var baseIndex: LogIndex { get }
     /// The last index in the log.
     var lastIndex: LogIndex { get }
@@ -14,30 +14,30 @@ extension LogReader {
     package var baseIndex: LogIndex { .zero }
 }
 
-/// Every entry that any node ever took for committed, by index, and the checks that follow from it: nothing else is ever
-/// committed there (State Machine Safety), and every later leader has it (Leader Completeness; paper, Figure 3).
+/// Tracks every entry that any node considered committed. It checks that no other entry is ever committed at that index (State
+/// Machine Safety) and that every later leader has the entry (Leader Completeness; paper, Figure 3).
 package struct CommittedLog: Sendable {
     private struct Committed: Sendable {
         var term: Term
-        /// The term of the node that first knew it: not before the term of the leader that committed it.
+        /// The term of the first node that knew of the commit. It is at least the term of the leader that committed the entry.
         var knownIn: Term
         var knownBy: NodeID
     }
 
     private var entries: [Committed] = []
-    /// What is before the first of them. Nothing is known of it where a run begins with the logs of an earlier one.
+    /// The index before the first tracked entry. A simulation that starts from existing logs knows nothing about earlier entries.
     private var before = LogIndex.zero
 
     package init() {}
 
-    /// Of a run that begins with logs in which these entries, from `first` on, are known to be committed.
+    /// Starts from existing logs in which the entries with these terms, from `first` on, are known to be committed.
     package init(first: LogIndex, terms: [Term], knownBy node: NodeID, in term: Term) {
         if terms.isEmpty { return }
         before = first.previous
         entries = terms.map { Committed(term: $0, knownIn: term, knownBy: node) }
     }
 
-    /// The last index that any node ever took for committed.
+    /// The highest index that any node considered committed.
     package var lastIndex: LogIndex { LogIndex(before.rawValue + UInt64(entries.count)) }
 
     private func place(of index: LogIndex) -> Int { Int(index.rawValue - before.rawValue) - 1 }
@@ -47,13 +47,13 @@ package struct CommittedLog: Sendable {
         index > before && index <= lastIndex ? entries[place(of: index)].term : nil
     }
 
-    /// `node`, in `term`, takes everything in `log` from behind `before` through `index` for committed.
+    /// Notes that `node`, in `term`, considers the entries of `log` after `before` through `index` committed.
     package mutating func commits(
         _ node: NodeID, in term: Term, after before: LogIndex, through index: LogIndex, log: some LogReader
     ) throws(InvariantViolation) {
         var next = before.next
         if log.baseIndex > before {
-            // What a state file covers was committed before, by others at the least.
+            // A state file may cover only entries that some node has already committed.
             guard log.baseIndex <= lastIndex else {
                 throw InvariantViolation(
                     .stateMachineSafety, "node \(node) has a state file through index \(log.baseIndex), which nobody committed"

@@ -9,7 +9,7 @@ package struct ElectionSafety: Sendable {
     /// Number of terms that had a leader.
     package var count: Int { leaders.count }
 
-    /// Takes note that `node` leads `term`. Returns whether that is news.
+    /// Notes that `node` leads `term`. Returns true the first time.
     @discardableResult
     package mutating func leads(_ node: NodeID, in term: Term) throws(InvariantViolation) -> Bool {
         guard let known = leaders.updateValue(node, forKey: term) else { return true }

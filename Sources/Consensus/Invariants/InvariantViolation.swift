@@ -1,4 +1,4 @@
-/// Something that must hold between the members of a group, and doesn't (paper, Figure 3).
+/// A violated safety property of a group (paper, Figure 3).
 package struct InvariantViolation: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable {
         /// At most one leader in a term.
@@ -7,9 +7,9 @@ package struct InvariantViolation: Error, Equatable, Sendable, CustomStringConve
         case logMatching = "log matching"
         /// A committed entry is in the logs of all leaders of later terms.
         case leaderCompleteness = "leader completeness"
-        /// What was committed once at an index is what is committed there for ever.
+        /// The committed entry at an index never changes.
         case stateMachineSafety = "state machine safety"
-        /// The voters change one at a time, and no id is given twice.
+        /// Voters change one at a time, and no id is reused.
         case membership
     }
 

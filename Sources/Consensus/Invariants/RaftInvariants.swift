@@ -1,9 +1,9 @@
 import Base
 
-/// What holds for one member between any two calls, and across them. Each check answers what does not hold, in words, or
-/// nil; so tests and the simulator can ask after each step, and a planted violation can be shown to be found.
+/// The invariants of one member, between calls and across them. Each check returns a description of the violation, or nil, so
+/// that tests and the simulator can run it after every step.
 package enum RaftInvariants {
-    /// The first thing about this state that must not be.
+    /// The first invariant that this state violates.
     package static func violation(of raft: Raft) -> String? {
         logViolation(raft) ?? durabilityViolation(raft) ?? roleViolation(raft) ?? membershipViolation(raft)
             ?? progressViolation(raft)
@@ -44,7 +44,7 @@ package enum RaftInvariants {
         }
         let first = log.firstCachedIndex
         if first > raft.appliedIndex.next { return "entries that are not applied are not in memory" }
-        // The newest entries stand for all: the check is made after every step, on caches of any size.
+        // Check only the newest entries, because this runs after every step on caches of any size.
         if let index = log.firstWrongCached(amongLast: 32) { return "the cache differs at \(index)" }
         return nil
     }
@@ -116,8 +116,8 @@ package enum RaftInvariants {
         return nil
     }
 
-    /// A peer that the next commit needs, for which there are entries at hand and room in its window. A drain leaves none: it would cost
-    /// throughput and nothing else, so no other check would notice.
+    /// A needed peer that has unsent cached entries and room in its window. A drain must leave no such peer. It would only cost
+    /// throughput, so no other check would notice.
     package static func starvedPeer(of raft: Raft) -> NodeID? {
         guard raft.role == .leader else { return nil }
         return raft.progress.first { peer in
@@ -127,13 +127,13 @@ package enum RaftInvariants {
         }?.peer
     }
 
-    /// What is kept of a state to judge the next one by.
+    /// The parts of a state that the next state is compared with.
     package struct Memory: Sendable {
         var term: Term
         var vote: NodeID?
         var role: Role
-        /// Votes of its term may still elect it.
-        var isStanding: Bool
+        /// The member may still be elected by votes of its current term.
+        var mayBeElected: Bool
         var leader: NodeID?
         var commitIndex: LogIndex
         var commitTerm: Term?
@@ -143,7 +143,7 @@ package enum RaftInvariants {
         var appliedIndex: LogIndex
         var durableSequence: UInt64
         var round: UInt64
-        var hasToldHeir: Bool
+        var hasSentTimeoutNow: Bool
         var electionDeadline: Instant
         var leaderHeard: Instant
 
@@ -151,7 +151,7 @@ package enum RaftInvariants {
             term = raft.term
             vote = raft.vote
             role = raft.role
-            isStanding = raft.votesSoFar == nil ? role == .candidate : true
+            mayBeElected = raft.votesSoFar == nil ? role == .candidate : true
             leader = raft.leader
             commitIndex = raft.commitIndex
             commitTerm = raft.term(at: raft.commitIndex)
@@ -162,11 +162,11 @@ package enum RaftInvariants {
             durableSequence = raft.durableSequence
             round = raft.reads.round
             (electionDeadline, leaderHeard) = (raft.electionDeadline, raft.leaderHeard)
-            hasToldHeir = raft.transfer?.isTold == true
+            hasSentTimeoutNow = raft.transfer?.isTold == true
         }
     }
 
-    /// The first thing about this change, within one run of a member, that must not be.
+    /// The first invariant that this state change violates, within one incarnation.
     package static func violation(from old: Memory, to raft: Raft) -> String? {
         if raft.term < old.term { return "the term went back from \(old.term) to \(raft.term)" }
         if raft.term == old.term {
@@ -179,7 +179,7 @@ package enum RaftInvariants {
             {
                 return "a leader changed its own log"
             }
-            if old.role != .leader, !old.isStanding, raft.role == .leader, old.vote != nil {
+            if old.role != .leader, !old.mayBeElected, raft.role == .leader, old.vote != nil {
                 return "a leader came out of nowhere"
             }
         }
@@ -193,17 +193,18 @@ package enum RaftInvariants {
         }
         if raft.appliedIndex < old.appliedIndex { return "the applied index went back" }
         if raft.durableSequence < old.durableSequence { return "a durable write is not durable any more" }
-        if !old.hasToldHeir, let transfer = raft.transfer, transfer.isTold,
+        if !old.hasSentTimeoutNow, let transfer = raft.transfer, transfer.isTold,
             raft.progress.contains(where: { $0.peer == transfer.target && $0.matchIndex < old.lastIndex })
         {
             return "a peer was told to take over without the whole log"
         }
         if raft.reads.round < old.round { return "a read round's number was used again" }
-        return isCampaignPutOff(since: old, raft) ? "the election timer began anew, without a leader or a vote" : nil
+        return isElectionTimerReset(since: old, raft) ? "the election timer began anew, without a leader or a vote" : nil
     }
 
-    /// Only a leader, a vote that is given or a write of its own stops the timer (paper, Figure 2); a granted pre-vote does for a moment.
-    private static func isCampaignPutOff(since old: Memory, _ raft: Raft) -> Bool {
+    /// Only a leader, a granted vote or the member's own write may reset the election timer (paper, Figure 2). A granted pre-vote
+    /// may delay it briefly.
+    private static func isElectionTimerReset(since old: Memory, _ raft: Raft) -> Bool {
         guard raft.electionDeadline > old.electionDeadline, old.electionDeadline > raft.clock,
             raft.leaderHeard == old.leaderHeard,
             raft.term == old.term, raft.role == old.role, raft.durableSequence == old.durableSequence,

@@ -1,18 +1,18 @@
 import Base
 import Consensus
 
-// The bytes of a state file and of a snapshot's part. docs/internals/state-files.md is the reference; integers are
+// The on-disk format of a state file and of a snapshot's part. docs/internals/state-files.md is the reference. Integers are
 // little-endian.
 
 /// What a file of this format holds.
 package enum StateFileKind: UInt32, Sendable {
-    /// A group's state, for recovery and for nodes that are far behind.
+    /// A group's state, for recovery and for followers that lag too far.
     case state = 1
     /// One node's part of a distributed snapshot.
     case snapshotPart = 2
 }
 
-/// What a chunk's bytes belong to. The bytes of a section, chunk after chunk, are one stream.
+/// The section that a chunk belongs to. A section's chunks, in order, form one stream.
 package struct StateFileSection: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -24,9 +24,9 @@ package struct StateFileSection: RawRepresentable, Hashable, Sendable, CustomStr
     package static let database = StateFileSection(rawValue: 2)
     /// The state of the channels between nodes.
     package static let channels = StateFileSection(rawValue: 3)
-    /// What the snapshot consists of.
+    /// The snapshot's manifest.
     package static let manifest = StateFileSection(rawValue: 4)
-    /// The chunk that ends a file. Nobody else's.
+    /// Reserved for the chunk that ends a file.
     static let trailer = StateFileSection(rawValue: .max)
 }
 
@@ -43,7 +43,7 @@ package enum StateFileFormat {
     static let trailerBytes = 24
     /// A chunk's size on disk, as written.
     package static let chunkBytes = 256 << 10
-    /// A reader believes no longer chunk than this.
+    /// The largest chunk that a reader accepts.
     static let chunkBytesMax = 4 << 20
 
     private static let prefix = "state-"
@@ -63,7 +63,7 @@ package enum StateFileFormat {
         return (GroupID(group), LogIndex(index))
     }
 
-    /// Whether `name` is what is left of a state file that was never finished.
+    /// Whether `name` is the temporary file of a state file that was never finished.
     package static func isUnfinished(_ name: FileName) -> Bool {
         let suffix = FileName("").temporary.text
         guard name.text.hasSuffix(suffix) else { return false }
@@ -76,24 +76,23 @@ package enum StateFileFormat {
     }
 }
 
-/// The first block of a file: whose it is and what it covers.
+/// The first block of a file: its owner and the log position that it covers.
 package struct StateFileHeader: Equatable, Sendable {
     package var kind: StateFileKind
     package var clusterID: ClusterID
     package var nodeID: NodeID
     package var group: GroupID
-    /// Drawn when the file is begun: two files of the same node and index are told apart by it, and every chunk's checksum
-    /// begins with it.
+    /// A random number that distinguishes two files of the same node and index. It also seeds every chunk's checksum.
     package var fileID: UInt64
-    /// The state is the one after this entry …
+    /// The last entry that the state includes.
     package var index: LogIndex
-    /// … which has this term.
+    /// The term of that entry.
     package var term: Term
-    /// The log's time there: when the state was as it is.
+    /// The log's time at that entry.
     package var time: WallTime
     /// The distributed snapshot that a part belongs to; 0 in a state file.
     package var snapshot: UInt64
-    /// Who was in the group.
+    /// The membership at that entry.
     package var configuration: Configuration
 
     package init(
@@ -112,7 +111,7 @@ package struct StateFileHeader: Equatable, Sendable {
         self.configuration = configuration
     }
 
-    /// What the checksum of each chunk begins with.
+    /// The seed of each chunk's checksum.
     var checksumSeed: UInt32 { UInt32(truncatingIfNeeded: fileID ^ fileID >> 32) }
 
     /// Appends the header, padded to its size.
@@ -164,7 +163,7 @@ package struct StateFileHeader: Equatable, Sendable {
         guard index <= LogFormat.numberMax, term <= LogFormat.numberMax else { return nil }
         var reader = ByteReader(view)
         reader.offset = 80
-        // Earlier releases wrote the sets alone, and zeros behind them: members without addresses.
+        // Earlier releases wrote only the sets, followed by zeros. That decodes as members without addresses.
         guard let configuration = Configuration(from: &reader) else { return nil }
         self.init(
             kind: kind,
@@ -176,11 +175,11 @@ package struct StateFileHeader: Equatable, Sendable {
     }
 }
 
-/// What stands before a chunk's bytes.
+/// The header before a chunk's payload.
 struct ChunkHeader: Equatable {
     var payloadBytes: Int
     var section: StateFileSection
-    /// From 1, dense.
+    /// Chunks are numbered consecutively from 1.
     var number: UInt64
     /// Where in the file the chunk begins, in bytes.
     var offset: Int
@@ -188,7 +187,7 @@ struct ChunkHeader: Equatable {
     /// Bytes on disk: whole blocks.
     var totalBytes: Int { LogFormat.blocks(StateFileFormat.chunkHeaderBytes + payloadBytes) }
 
-    /// Fills in the header of a chunk whose payload stands behind room for it in `buffer`, and pads it.
+    /// Fills in the header at the front of `buffer`, which already holds the payload after it, and pads the chunk.
     static func close(_ buffer: ByteBuffer, section: StateFileSection, number: UInt64, offset: Int, seed: UInt32) {
         let payloadBytes = buffer.count - StateFileFormat.chunkHeaderBytes
         buffer.overwrite(at: 4, integer: UInt32(payloadBytes))

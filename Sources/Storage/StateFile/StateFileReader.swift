@@ -1,8 +1,8 @@
 import Base
 import Consensus
 
-/// Reads a state file (or a snapshot's part) front to back, from bytes that come in pieces of any size: from a disk, or
-/// from another node. Everything that it hands out is verified, chunk by chunk; that the file is whole is known only at `.end`.
+/// Reads a state file or a snapshot's part sequentially. The bytes may come from a disk or a peer, in slices of any size. Each
+/// chunk is verified before it is returned, but only `.end` proves that the file is complete.
 package struct StateFileReader {
     /// What comes next in a file.
     package enum Item {
@@ -10,11 +10,11 @@ package struct StateFileReader {
         case header(StateFileHeader)
         /// Bytes of a section, valid until the next call.
         case chunk(StateFileSection, ByteView)
-        /// The trailer fits everything before it: the file is whole.
+        /// The trailer matches everything before it, so the file is complete.
         case end
     }
 
-    /// For messages.
+    /// The file's name in error messages.
     package let file: String
     /// Bytes of the file that were taken and verified.
     package private(set) var offset = 0
@@ -22,19 +22,19 @@ package struct StateFileReader {
     package private(set) var isComplete = false
     private let kind: StateFileKind
     private let clusterID: ClusterID
-    /// Nil where a file of any node is read: one that another node sends.
+    /// The expected owner. Nil accepts a file of any node, as when a peer sends it.
     private let nodeID: NodeID?
     /// Bytes that are not verified yet.
     private let input = ByteBuffer(capacity: 1 << 16)
-    /// Bytes in front of `input` that were handed out last.
+    /// The bytes at the front of `input` that the last item refers to.
     private var handedOut = 0
     private var chunks: UInt64 = 0
     private var payloadBytes: UInt64 = 0
     private var digest: UInt64 = 0
 
     /// - Parameters:
-    ///   - file: what messages call it.
-    ///   - nodeID: whose it must be; nil for anybody's of the cluster.
+    ///   - file: the name to use in error messages.
+    ///   - nodeID: the node that the file must belong to, or nil for any node of the cluster.
     package init(file: String, kind: StateFileKind = .state, clusterID: ClusterID, nodeID: NodeID?) {
         self.file = file
         self.kind = kind
@@ -51,9 +51,9 @@ package struct StateFileReader {
         input.append(bytes)
     }
 
-    /// The next item; nil when more bytes are needed.
+    /// The next item, or nil if more bytes are needed.
     ///
-    /// - Throws: `damaged`, `wrongIdentity`, `unsupportedVersion`: the file is not to be used, nor anything that came before.
+    /// - Throws: `damaged`, `wrongIdentity` or `unsupportedVersion`. The caller must then discard all earlier items too.
     package mutating func next() throws(StorageError) -> Item? {
         release()
         if isComplete {

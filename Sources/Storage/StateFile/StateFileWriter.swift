@@ -1,16 +1,16 @@
 import Base
 
-/// Writes a state file (or a snapshot's part) as disk operations: a temporary file that grows by whole blocks, and at the end a
-/// name. Until `publish` has completed there is no file of that name, so none is ever half there.
+/// Turns a state file or a snapshot's part into disk operations. They append whole blocks to a temporary file and finally rename
+/// it, so an incomplete file never has the final name.
 ///
-/// The owner appends as it likes, takes the operations that are ready, numbers and emits them in order, and holds
-/// back when too many are on their way: `StateFileWriter` itself bounds nothing but the chunk in hand.
+/// The caller appends data, takes the ready operations and emits them in order. It must also apply backpressure when too many are
+/// pending, because the writer bounds only the current chunk.
 package struct StateFileWriter {
     package let name: FileName
     package let header: StateFileHeader
-    /// Bytes of the file so far, those included that wait for their chunk to be full.
+    /// The file's size so far, including the unfinished chunk.
     package var byteCount: Int { offset + (chunk?.buffer.count ?? 0) }
-    /// Bytes appended by the owner.
+    /// The bytes that the caller has appended.
     package private(set) var payloadBytes: UInt64 = 0
     /// The trailer is written: nothing more can be appended.
     package private(set) var isFinished = false
@@ -40,7 +40,7 @@ package struct StateFileWriter {
         offset = StateFileFormat.headerBytes
     }
 
-    /// Appends bytes to a section. Sections come one after the other, in any order; one that comes again goes on.
+    /// Appends bytes to a section. Sections may come in any order, and a section that appears again is continued.
     package mutating func append(_ bytes: ByteView, to section: StateFileSection) {
         check(section != .trailer, "the trailer is the writer's own")
         check(!isFinished, "nothing is appended to a finished file")
@@ -58,7 +58,7 @@ package struct StateFileWriter {
         payloadBytes += UInt64(bytes.count)
     }
 
-    /// Appends the trailer: what `takeOperations` gives then is the rest of the file, and `publish` may follow it.
+    /// Appends the trailer. `takeOperations` then returns the rest of the file, and `publish` may follow.
     package mutating func finish() {
         check(!isFinished, "a file is finished once")
         closeChunk()
@@ -80,7 +80,7 @@ package struct StateFileWriter {
         return result
     }
 
-    /// Makes the file durable under its name. To be emitted behind everything else.
+    /// Makes the file durable under its final name. Emit it after all other operations.
     package var publish: DiskOperation.Action {
         check(isFinished && ready.isEmpty, "a file is published whole")
         return .publish(name: name)
