@@ -46,6 +46,20 @@ func program(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
         linkerSettings: [linking] + own)
 }
 
+/// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Tests/fuzz/sanitize --short`), kvfuzz leaves out the targets that need the largest modules.
+func fuzzer() -> Target {
+    let target: Target = program(
+        "kvfuzz", path: "Simulations/kvfuzz",
+        ["ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Database", "Harness"])
+    if Context.environment["CORACLE_FUZZ_PARSERS_ONLY"] == "1" {
+        target.exclude = ["DatabaseFuzz.swift", "FrameFuzz.swift", "StateFileFuzz.swift", "StateFuzz.swift"]
+        target.swiftSettings = settings + [.define("PARSERS_ONLY")]
+    } else {
+        target.dependencies += ["Commands", "Node", "Simulator"]
+    }
+    return target
+}
+
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
     .testTarget(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: settings)
 }
@@ -118,12 +132,7 @@ let package = Package(
                 "PlantedFaults", "Simulator",
             ], [oneThread]),
 
-        program(
-            "kvfuzz", path: "Simulations/kvfuzz",
-            [
-                "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Database",
-                "Commands", "Node", "Harness", "Simulator",
-            ]),
+        fuzzer(),
 
         // The same commands to Coracle and to a real Redis; kvdiff starts the kvd that lies beside it.
         library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),

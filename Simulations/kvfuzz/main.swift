@@ -11,7 +11,10 @@ import Base
 import Database
 import Glibc
 import Harness
-import Node
+
+#if !PARSERS_ONLY
+    import Node
+#endif
 
 /// What a fuzz target says about one generated input.
 enum FuzzVerdict {
@@ -32,23 +35,36 @@ extension FuzzTarget {
     var forms: FormCounts? { nil }
 }
 
+typealias NamedFuzzTarget = (name: String, abstract: String, make: () -> any FuzzTarget)
+
 /// All targets, by name.
-func fuzzTargets() -> [(name: String, abstract: String, make: () -> any FuzzTarget)] {
-    [
+func fuzzTargets() -> [NamedFuzzTarget] {
+    let parsers: [NamedFuzzTarget] = [
         ("resp", "Requests and replies: the parsers of RESP.", { RESPFuzz() }),
         ("http", "Requests of HTTP.", { HTTPFuzz() }),
-        ("frame", "Streams between nodes: frames, hellos, Raft messages, batches.", { FrameFuzz() }),
         ("snapshot", "Messages about distributed snapshots.", { SnapshotFuzz() }),
         ("rdb", "Redis values and files: what RESTORE and import read.", { RDBFuzz() }),
-        ("state", "Records of states under commands, and damaged ones: the recorder and its loader.", { StateFuzz() }),
         ("script", "Lua programs, whole and damaged, and what their libraries read: the Lua machine.", { ScriptFuzz() }),
-        ("database", "Commands of all families: the state machine.", { DatabaseFuzz() }),
         ("log", "Damaged and forged write-ahead logs: recovery and the inspector.", { LogFuzz() }),
-        ("file", "Damaged and forged state files: the reader and the loader.", { StateFileFuzz() }),
     ]
+    #if PARSERS_ONLY
+        return parsers
+    #else
+        return parsers + [
+            ("frame", "Streams between nodes: frames, hellos, Raft messages, batches.", { FrameFuzz() }),
+            ("state", "Records of states under commands, and damaged ones: the recorder and its loader.", { StateFuzz() }),
+            ("database", "Commands of all families: the state machine.", { DatabaseFuzz() }),
+            ("file", "Damaged and forged state files: the reader and the loader.", { StateFileFuzz() }),
+        ]
+    #endif
 }
 
 func main() -> Int32 {
+    #if PARSERS_ONLY
+        let version: String? = nil
+    #else
+        let version: String? = Version.line(program: "kvfuzz")
+    #endif
     let targets = fuzzTargets()
     let inputs = Option("inputs", default: 100_000, help: "How many inputs to try.")
     let seed = Option<UInt64>("seed", default: 1, help: "What the inputs are made from.")
@@ -56,7 +72,7 @@ func main() -> Int32 {
     let trace = Flag("trace", help: "Print each input's number before it is tried, to find one that crashes.")
     let tool = ToolCommand<Int>(
         "kvfuzz", abstract: "Feeds generated inputs to the parsers and checks what must hold.",
-        version: Version.line(program: "kvfuzz"), declares: [inputs, seed, first, trace],
+        version: version, declares: [inputs, seed, first, trace],
         subcommands: targets.enumerated().map { ToolCommand($1.name, abstract: $1.abstract, action: $0) })
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
