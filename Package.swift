@@ -61,7 +61,7 @@ func fuzzer() -> Target {
 }
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies, path: "Tests/\(name)", swiftSettings: settings)
+    .testTarget(name: name, dependencies: dependencies + ["LongTests"], path: "Tests/\(name)", swiftSettings: settings)
 }
 
 let package = Package(
@@ -148,6 +148,9 @@ let package = Package(
 
         // Plays and compares the files of Simulations/Scenarios.
         library("Scenarios", path: "Tests/Scenarios"),
+
+        // The trait `.long`.
+        .target(name: "LongTests", path: "Tests/LongTests", exclude: ["run"], swiftSettings: settings),
 
         tests("BaseTests", ["Base"]),
         tests("RESPTests", ["Base", "RESP"]),
