@@ -94,6 +94,7 @@ let package = Package(
         library("HTTP", ["Base"]),
         library("Storage", ["Base", "Consensus"]),
         library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
+        library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
 
         // Command lines, in the shape of swift-argument-parser.
         library("ArgumentParsing"),
@@ -112,7 +113,7 @@ let package = Package(
             "Administration",
             [
                 "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database",
-                "Commands", "Node", "Posix", "Client", "Transfer",
+                "Commands", "Node", "Restoring", "Posix", "Client", "Transfer",
             ], unoptimized),
         // kvctl starts kvd from the directory that it lies in: the dependency makes `swift run kvctl` build both.
         program("kvctl", ["Administration", "kvd"]),
@@ -123,7 +124,7 @@ let package = Package(
         // The same node under a simulated machine.
         library(
             "Simulator", path: "Simulations/Simulator",
-            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node"]),
+            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
         program(
             "kvsim", path: "Simulations/kvsim",
@@ -161,7 +162,8 @@ let package = Package(
         tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
         tests(
-            "NodeTests", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node"]),
+            "NodeTests",
+            ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
         tests("PosixTests", ["Base", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         // They run kvsim, too, which `swift test` builds beside them. As a dependency it would bring `oneThread` into tests that have many.
         tests(
@@ -173,7 +175,10 @@ let package = Package(
         // With real processes and real peers; needs the programs built beside it.
         tests(
             "ClusterTests",
-            ["Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness", "kvd", "kvctl"]),
+            [
+                "Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring", "Harness", "kvd",
+                "kvctl",
+            ]),
         // The rules of the house: imports, bans, sizes.
         tests("LintTests", []),
     ]

@@ -19,7 +19,6 @@ import Storage
 // Where to start reading: `NodeEvent` and `NodeEffects` (the contract), then the way of a command: `Node+Clients` (input,
 // order of replies), then the group's part (`Group`); `Node+Turn` puts a turn together; `Node+Peers` and `PeerFrame` are the links.
 // A node starts in `Node.init`: `StateRecovery` loads the newest state file that is whole, `GroupRecovery` takes the log behind it.
-// `Restoration` makes the state of a new cluster of a snapshot.
 
 /// One server, sans I/O. See the head of this file.
 package final class Node {

@@ -36,7 +36,7 @@ package enum PeerFrameType: UInt8, Sendable {
 
     /// Whether the frame is one of those whose sending and receipt a distributed snapshot cuts between. (A piece of a state file carries
     /// what its sender had applied: whoever installs it depends on that.)
-    var isCounted: Bool {
+    package var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
         case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .keyUsage, .challenge, .proof:

@@ -5,7 +5,7 @@ import RESP
 
 extension StateMachine {
     /// Looks for orders to a script that awaits one, in those of the committed entries that it has not seen; false where there are no such.
-    @discardableResult func hearOrders(among entries: some Sequence<Entry>) -> Bool {
+    @discardableResult package func hearOrders(among entries: some Sequence<Entry>) -> Bool {
         if !awaitsOrder { return false }
         let before = ordersHeardThrough
         for entry in entries where entry.index > before {
@@ -17,7 +17,7 @@ extension StateMachine {
     }
 
     /// Applies the last entries that there are, for a restoration. No more orders come to a script than those have.
-    func apply(_ entries: [Entry]) {
+    package func apply(_ entries: [Entry]) {
         let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         for (place, entry) in entries.enumerated() {
             if apply(entry, replies: nobody) { continue }
@@ -33,7 +33,7 @@ extension StateMachine {
     ///
     /// - Parameter nobody: a writer that discards.
     /// - Returns: false where a script is suspended: the same entry is to be given again.
-    @discardableResult func apply(_ entry: Entry, replies nobody: ReplyWriter, marker: ApplyMarker? = nil) -> Bool {
+    @discardableResult package func apply(_ entry: Entry, replies nobody: ReplyWriter, marker: ApplyMarker? = nil) -> Bool {
         apply(entry, marker: marker, goingOn: { goOn(payload: $0) }) {
             execute(reply: nobody)
             return true

@@ -3,6 +3,7 @@ import Commands
 import Database
 import Node
 import RESP
+import Restoring
 import Testing
 
 extension ClusterTests {

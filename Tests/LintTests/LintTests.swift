@@ -5,7 +5,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
-        "Commands", "Scripting",
+        "Commands", "Scripting", "Restoring",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -21,13 +21,16 @@ import Testing
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage"],
+        "Restoring": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
         "Server": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Posix", "Storage", "Synchronization"],
         "kvd": ["ArgumentParsing", "Base", "CLinux", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server", "Storage"],
         "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
         "Transfer": ["Base", "Client", "Database", "Glibc", "RESP"],
-        "Simulator": ["Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
+        "Simulator": [
+            "Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Restoring",
+        ],
         "Differential": ["Base", "RESP", "Commands", "Database"],
         "Harness": ["Glibc"],
         "kvsim": [

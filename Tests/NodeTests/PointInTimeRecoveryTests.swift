@@ -7,6 +7,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import Restoring
 
 /// Rebuilding the state at a chosen entry from the disks of stopped nodes, and listing the commands of a log.
 @Suite struct PointInTimeRecoveryTests {

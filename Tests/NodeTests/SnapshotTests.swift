@@ -3,6 +3,7 @@ import Commands
 import Consensus
 import Database
 import DistributedSnapshot
+import Restoring
 import Storage
 import Testing
 

@@ -3,6 +3,7 @@ import Consensus
 import Database
 import DistributedSnapshot
 import Node
+import Restoring
 import Storage
 
 /// Why a run can't begin with a cut.

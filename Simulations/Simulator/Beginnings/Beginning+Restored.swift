@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import Node
+import Restoring
 import Storage
 
 extension Beginning {

@@ -1,6 +1,7 @@
 import Base
 import DistributedSnapshot
 import Node
+import Restoring
 import Storage
 
 /// What a run's snapshots are good for: now and then a new cluster is restored from one, or runs on from it, and what the clients of both saw

@@ -5,6 +5,7 @@ import Commands
 import Database
 import Glibc
 import Node
+import Restoring
 import Storage
 
 /// `kvctl recover DIR...`: builds a new cluster from the data directories of a stopped one, up to a chosen entry or time.

@@ -3,6 +3,7 @@ import Base
 import Client
 import Database
 import Node
+import Restoring
 
 /// What `kvctl recover` prints when it is done: the state that it built, and what it left out.
 struct RecoveryReportText {

@@ -3,6 +3,7 @@ import Client
 import Database
 import Glibc
 import Node
+import Restoring
 import Storage
 
 /// The data directory of a cluster being restored.

@@ -3,6 +3,7 @@ import Base
 import Client
 import Database
 import Node
+import Restoring
 import Transfer
 
 /// `kvctl snapshot diff A B`: compares two snapshots, which may come from different clusters.

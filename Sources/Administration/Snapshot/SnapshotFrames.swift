@@ -3,6 +3,7 @@ import Consensus
 import Database
 import DistributedSnapshot
 import Node
+import Restoring
 
 /// Describes the frames that were in flight on a snapshot's channels.
 enum SnapshotFrames {

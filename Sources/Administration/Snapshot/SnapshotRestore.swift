@@ -5,6 +5,7 @@ import Consensus
 import Database
 import DistributedSnapshot
 import Node
+import Restoring
 import Storage
 
 /// `kvctl snapshot restore DIR`: creates the data directory of a new cluster from a snapshot.

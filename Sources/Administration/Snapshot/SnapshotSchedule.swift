@@ -4,6 +4,7 @@ import Client
 import DistributedSnapshot
 import Glibc
 import Node
+import Restoring
 
 /// `kvctl snapshot schedule DIR`: takes a snapshot immediately and then at every interval, until SIGINT, SIGTERM or SIGHUP.
 ///

@@ -4,6 +4,7 @@ import Client
 import Consensus
 import DistributedSnapshot
 import Node
+import Restoring
 
 /// `kvctl snapshot verify DIR`: checks the files and the invariants of a consistent cut.
 enum SnapshotVerify {

@@ -5,14 +5,14 @@ import Storage
 
 /// Finds a group's newest state file that is whole, and loads it. A damaged one is passed over, as long as the log reaches
 /// back to the one before; whether it does, is known when the log is read (`requireReach`).
-struct StateRecovery {
+package struct StateRecovery {
     private let source: any RecoverySource
     private let identity: NodeIdentity
     private let group: GroupID
     private let commands: CommandTable
     private let report: (Int, Int) -> Void
     /// The state after `file`, or nil without one.
-    private(set) var machine: StateMachine?
+    package private(set) var machine: StateMachine?
     /// Who was in the group then.
     private(set) var configuration: Configuration?
     /// The changes that its file holds, before the log adds to them.
@@ -26,7 +26,7 @@ struct StateRecovery {
     /// What is left of files that were never finished.
     private(set) var unfinished: [FileName] = []
 
-    init(
+    package init(
         _ source: any RecoverySource, identity: NodeIdentity, group: GroupID, commands: CommandTable,
         progress: @escaping (Int, Int) -> Void
     ) {
@@ -38,7 +38,7 @@ struct StateRecovery {
     }
 
     /// - Throws: what `source` throws, and for files of other nodes, clusters or versions. Damage is not thrown here.
-    mutating func run() throws(StorageError) {
+    package mutating func run() throws(StorageError) {
         var names: [(name: FileName, index: LogIndex)] = []
         for name in try source.list() {
             if let found = StateFileFormat.stateFile(name), found.group == group {
@@ -100,7 +100,7 @@ struct StateRecovery {
     }
 
     /// Refuses a log that begins behind all state files that can be used.
-    func requireReach(base: LogIndex) throws(StorageError) {
+    package func requireReach(base: LogIndex) throws(StorageError) {
         let reached = files.last?.index ?? .zero
         if base <= reached { return }
         let lack = "the log begins behind entry \(base), and no other state file reaches it"

@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import Node
 import Storage
 
 /// The data directory of a stopped node, read without changing it: the shape of its log and the headers of its state files.

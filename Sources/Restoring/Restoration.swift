@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import DistributedSnapshot
+import Node
 import RESP
 import Storage
 

@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import DistributedSnapshot
+import Node
 
 /// Checks a cut: what must hold of every consistent picture of a cluster (docs/design.md, 7.9), from the manifest and the parts alone.
 package struct CutVerification {

@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import Node
 import Storage
 
 /// The files of one node of a cluster that begins with a restored state: an identity, and a state file that the node finds at its first

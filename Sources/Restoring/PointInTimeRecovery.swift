@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import Node
 import RESP
 import Storage
 
