@@ -1,3 +1,4 @@
+import LongTests
 import RESP
 import Testing
 
@@ -104,7 +105,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aLargeCommandIsExecutedOnceAndOthersAreServedMeanwhile() throws {
+        @Test(.long) func aLargeCommandIsExecutedOnceAndOthersAreServedMeanwhile() throws {
             try TestCluster.run { cluster in
                 try cluster.waitUntilReady()
                 let byteCount: Int64 = 80 << 20
@@ -144,7 +145,7 @@ extension ClusterTests {
         }
 
         /// A worker that takes more from its queue with one pipeline than the node keeps for it.
-        @Test func everyJobThatIsTakenArrives() throws {
+        @Test(.long) func everyJobThatIsTakenArrives() throws {
             try TestCluster.run { cluster in
                 try cluster.waitUntilReady()
                 let node = cluster.nodes[1]

@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import LongTests
 import Node
 import RESP
 import Restoring
@@ -13,7 +14,7 @@ extension ClusterTests {
         private static let kills = 5
         private static let snapshotsMin = 8
 
-        @Test func everySnapshotHasEveryCoinOnceAtAMomentWhileItWasTaken() throws {
+        @Test(.long) func everySnapshotHasEveryCoinOnceAtAMomentWhileItWasTaken() throws {
             try TestCluster.run { cluster in
                 var taken: [SnapshotTaker.Taken] = []
                 let (ledger, violations) = try CoinClients.run(on: cluster) { clients in

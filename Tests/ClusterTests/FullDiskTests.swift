@@ -1,3 +1,4 @@
+import LongTests
 import RESP
 import Testing
 
@@ -59,7 +60,7 @@ extension ClusterTests {
         }
 
         /// Eight parts of 4 MB do not fit beside the data and the reserve.
-        @Test func repeatedSnapshotsDoNotStopWrites() throws {
+        @Test(.long) func repeatedSnapshotsDoNotStopWrites() throws {
             let disk = try SmallDisk(megabytes: 48)
             let options = TestCluster.Options(nodes: 1, wrappers: [1: disk.wrapper], dataPaths: [1: "\(disk.path)/data"])
             try TestCluster.run(options) { cluster in

@@ -1,10 +1,11 @@
 import Foundation
+import LongTests
 import Testing
 
 extension ClusterTests {
     /// What was acknowledged is there, whoever dies.
     @Suite struct Killing {
-        @Test func leaderKilledTwentyTimesUnderLoadLosesNothingAndDisturbsNobodyElse() throws {
+        @Test(.long) func leaderKilledTwentyTimesUnderLoadLosesNothingAndDisturbsNobodyElse() throws {
             try TestCluster.run { cluster in
                 var recoveries: [Duration] = []
                 let journals = try Load.run(on: cluster) { load in

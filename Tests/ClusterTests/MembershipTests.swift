@@ -1,4 +1,5 @@
 import Foundation
+import LongTests
 import RESP
 import Testing
 
@@ -33,7 +34,7 @@ extension ClusterTests {
             #expect(cluster[id].lastWords.contains("this node was removed from its cluster"))
         }
 
-        @Test func nothingIsLostWhileNodesComeAndGo() throws {
+        @Test(.long) func nothingIsLostWhileNodesComeAndGo() throws {
             var options = TestCluster.Options()
             options.joining = 3
             try TestCluster.run(options) { cluster in

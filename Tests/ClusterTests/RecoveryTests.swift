@@ -1,4 +1,5 @@
 import Foundation
+import LongTests
 import RESP
 import Testing
 
@@ -25,7 +26,7 @@ extension ClusterTests {
 
         /// The nodes restart with less memory than a committed entry needs. If later writes have recorded its commit, the entry crashes
         /// them during start-up; otherwise after the election.
-        @Test(arguments: [true, false]) func clusterIsRebuiltWithoutTheEntryThatCrashesIt(hasLaterWrites: Bool) throws {
+        @Test(.long, arguments: [true, false]) func clusterIsRebuiltWithoutTheEntryThatCrashesIt(hasLaterWrites: Bool) throws {
             let place = try TemporaryDirectory()
             let limit = "\(place.path)/limit"
             try "unlimited".write(toFile: limit, atomically: true, encoding: .utf8)

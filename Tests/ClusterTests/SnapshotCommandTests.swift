@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import LongTests
 import Testing
 
 extension ClusterTests {
@@ -72,7 +73,7 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test func killedFetchLeavesNothingThatPassesForASnapshot() throws {
+        @Test(.long) func killedFetchLeavesNothingThatPassesForASnapshot() throws {
             let cluster = try cluster()
             let taken = "\(cluster.place.path)/taken"
             let took = try object(try cluster.expect("snapshot", "take", "--json", taken))
@@ -95,7 +96,7 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test(arguments: ["take", "fetch", "fetch --allow-missing"])
+        @Test(.long, arguments: ["take", "fetch", "fetch --allow-missing"])
         func takeAndFetchLeaveNothingBehindWhenASignalEndsThem(command: String) throws {
             let cluster = try cluster()
             let took = try object(try cluster.expect("snapshot", "take", "--json", "\(cluster.place.path)/taken"))
@@ -156,7 +157,7 @@ extension ClusterTests {
             TemporaryDirectory.tail(path, bytes: 1 << 20).split(separator: "\n").count { $0.contains(word) }
         }
 
-        @Test func scheduleKeepsTheLastAndTouchesNothingElse() throws {
+        @Test(.long) func scheduleKeepsTheLastAndTouchesNothingElse() throws {
             let cluster = try cluster()
             let files = FileManager.default
             let shelf = "\(cluster.place.path)/shelf"
@@ -212,7 +213,7 @@ extension ClusterTests {
         }
 
         /// The service is started while a node is away that it was told of, and does not have to know more.
-        @Test func scheduleBeginsWithoutANodeAndTakesItInWhenItIsBack() throws {
+        @Test(.long) func scheduleBeginsWithoutANodeAndTakesItInWhenItIsBack() throws {
             let cluster = try cluster()
             try cluster.expect("cluster", "kill", "1")
             _ = try cluster.leader(besides: 1)

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import LongTests
 import Testing
 
 extension ClusterTests {
@@ -171,7 +172,7 @@ extension ClusterTests {
 
         // MARK: full disks
 
-        @Test(.enabled(if: Programs.canMount, "needs a mount namespace of its own (unshare -m)"))
+        @Test(.long, .enabled(if: Programs.canMount, "needs a mount namespace of its own (unshare -m)"))
         func fullDiskInTheMiddleLeavesNothingAndHarmsNobody() throws {
             // So large that the node is never short of room before its time, and writes no file by itself.
             let disk = try SmallDisk(megabytes: 96)

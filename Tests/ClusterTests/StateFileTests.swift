@@ -1,4 +1,5 @@
 import Foundation
+import LongTests
 import RESP
 import Testing
 
@@ -29,7 +30,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func aFollowerThatWasDownWhileTheLogWasTrimmedCatchesUp() throws {
+        @Test(.long) func aFollowerThatWasDownWhileTheLogWasTrimmedCatchesUp() throws {
             // Segments of 4 MiB, state files of half a MiB: 100 MB are written, and a few segments stay.
             let options = TestCluster.Options(arguments: ["--state-file-log-bytes", "\(1 << 20)"])
             try TestCluster.run(options) { cluster in

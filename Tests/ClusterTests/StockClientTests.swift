@@ -1,4 +1,5 @@
 import Foundation
+import LongTests
 import Testing
 
 extension ClusterTests {
@@ -58,7 +59,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.enabled(if: Programs.has("redis-benchmark"), "needs redis-benchmark (Debian: redis-tools)"))
+        @Test(.long, .enabled(if: Programs.has("redis-benchmark"), "needs redis-benchmark (Debian: redis-tools)"))
         func redisBenchmarkRunsItsDefaultTestsWithoutAnError() throws {
             try TestCluster.run { cluster in
                 let leader = try cluster.waitUntilReady()
@@ -85,7 +86,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"))
+        @Test(.long, .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"))
         func redisPyWorksUnmodified() throws {
             try TestCluster.run { cluster in
                 let ports = cluster.nodes.map { "\($0.clientPort)" }
@@ -97,7 +98,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"))
+        @Test(.long, .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"))
         func everyGroupOfCommandsWorksThroughRedisPy() throws {
             try TestCluster.run { cluster in
                 let ports = cluster.nodes.map { "\($0.clientPort)" }
@@ -115,7 +116,7 @@ extension ClusterTests {
 
         /// With a cluster of its own, of which a node hangs and another is killed meanwhile.
         @Test(
-            .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"),
+            .long, .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"),
             arguments: ["guide_failover", "guide_scripts", "redis_py_sentinel", "redis_py_cluster"])
         func programsComeThroughAFailover(tour: String) throws {
             let tours = "\(Programs.peers)/../programs/run"

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import LongTests
 import Testing
 
 extension ClusterTests {
@@ -89,7 +90,7 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test func oneDamagedNodeStopsNobodyAndLostDataIsSaid() throws {
+        @Test(.long) func oneDamagedNodeStopsNobodyAndLostDataIsSaid() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             for number in 0..<20 { try cluster.expect("set", "key:\(number)", "value") }

@@ -1,5 +1,6 @@
 import Base
 import Foundation
+import LongTests
 import Testing
 
 @testable import Consensus
@@ -14,7 +15,7 @@ import Testing
         return first...last
     }
 
-    @Test(arguments: [(3, false), (5, false), (3, true)])
+    @Test(.long, arguments: [(3, false), (5, false), (3, true)])
     func randomHistoriesKeepEveryPromise(members: Int, isStormy: Bool) {
         for seed in seeds {
             let violations = ModelRun(seed: seed, plan: .init(members: members, isStormy: isStormy)).run()

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import RESP
 import Testing
 
@@ -29,7 +30,7 @@ import Testing
     }
 
     /// One other owner, of the root, of a node or of a leaf: what it holds stays.
-    @Test(arguments: [0, 1, 2]) func aSharedPageOfTheWayIsReplaced(level: Int) throws {
+    @Test(.long, arguments: [0, 1, 2]) func aSharedPageOfTheWayIsReplaced(level: Int) throws {
         var tree = tree(of: 6_000)
         #expect(tree.root.level == 2, "a root, nodes and leaves")
         for number in stride(from: 0, to: 6_000, by: 97) {

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import RESP
 import Testing
 
@@ -64,7 +65,7 @@ import Testing
         return try changes(type, low, (middle, look)) + changes(type, (middle, look), high)
     }
 
-    @Test(arguments: ValueType.allCases)
+    @Test(.long, arguments: ValueType.allCases)
     func everySizeAtWhichAFormChangesIsABorder(type: ValueType) throws {
         let borders = FormBorders(CollectionLimits()).bytes(of: type)
         // Some sizes, and what lies between where these differ: a form that has ended does not begin again.
@@ -83,7 +84,7 @@ import Testing
     }
 
     /// Elements on both sides of every border, and of those that are too large to be drawn, come back as they were.
-    @Test(arguments: ValueType.allCases)
+    @Test(.long, arguments: ValueType.allCases)
     func elementsOfBorderSizesAreReadBack(type: ValueType) throws {
         let large = [1 << 20, 2_097_151 - 5, 1 << 21]
         for border in FormBorders(CollectionLimits()).bytes(of: type) + large {

@@ -1,5 +1,6 @@
 import Base
 import Database
+import LongTests
 import RESP
 import Testing
 
@@ -37,7 +38,7 @@ import Testing
 
     /// A cleaning job by SCAN, and keys that run out together, leave keys whose hashes lie close together. A state of those has to load again, from
     /// wherever the job was, and what is set anew has to find room.
-    @Test(arguments: [500, 3_000, 20_000])
+    @Test(.long, arguments: [500, 3_000, 20_000])
     func keysThatWentInOrderOfTheirHashesLeaveAStateThatLoads(count: Int) throws {
         let machine = TestMachine()
         for number in 0..<count { machine.run(["SET", "k:\(number)", "x"]) }

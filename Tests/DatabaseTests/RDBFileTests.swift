@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import RESP
 import Testing
 
@@ -191,7 +192,7 @@ import Testing
     }
 
     /// What names unfold to counts for each by itself: many of them are no damage.
-    @Test func namesMayUnfoldToMoreThanOneValueMay() throws {
+    @Test(.long) func namesMayUnfoldToMoreThanOneValueMay() throws {
         // A byte, and references to the one before it: 264 bytes each.
         let references = (60 << 20) / 264
         let packed: [UInt8] = [0, 0x61] + [[UInt8]](repeating: [0xE0, 0xFF, 0], count: references).flatMap { $0 }

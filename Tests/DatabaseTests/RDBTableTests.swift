@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Database
@@ -138,7 +139,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [50, 1 << 20])
+    @Test(.long, arguments: [50, 1 << 20])
     func whatIsCutOffOrDamagedIsRefused(_ batchMax: Int) {
         let whole = body(pairs(300))
         for length in stride(from: 0, to: whole.count, by: 7) {

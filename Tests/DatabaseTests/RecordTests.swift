@@ -1,5 +1,6 @@
 import Base
 import Commands
+import LongTests
 @testable import Database
 import RESP
 import Testing
@@ -147,7 +148,7 @@ struct RecordTests {
     /// More of them take long in a debug build.
     static let seeds = 6
 
-    @Test("A record is the state at its beginning, whatever happens until it is encoded", arguments: 1...seeds)
+    @Test("A record is the state at its beginning, whatever happens until it is encoded", .long, arguments: 1...seeds)
     func recordsUnderRandomCommands(seed: Int) throws {
         let run = RecordedRun(seed: UInt64(seed))
         // Long values, few keys, or neither.
@@ -193,7 +194,7 @@ struct RecordTests {
     }
 
     @Test(
-        "Large values are encoded in slices, while they are changed, moved and dropped",
+        "Large values are encoded in slices, while they are changed, moved and dropped", .long,
         arguments: [(1_000, 0), (1_000, 4), (100_000, 1)])
     func largeValues(budget: Int, moment: Int) throws {
         let ways: [[String]] = [

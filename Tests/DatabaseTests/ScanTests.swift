@@ -1,5 +1,6 @@
 import Base
 import Database
+import LongTests
 import RESP
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
     }
 
     /// Redis's promise: what is there from the first step to the last is returned, while the table grows and shrinks.
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(.long, arguments: [1, 2, 3, 4] as [UInt64])
     func everyLastingKeyIsReturned(seed: UInt64) {
         let machine = TestMachine(seed: seed)
         var random = RandomGenerator(seed: seed)

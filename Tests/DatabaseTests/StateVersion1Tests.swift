@@ -1,5 +1,6 @@
 import Base
 import Database
+import LongTests
 import Testing
 
 /// Files of format version 1: lists that began with an element larger than a chunk lack nodes there.
@@ -90,7 +91,7 @@ struct StateVersion1Tests {
         }
     }
 
-    @Test("Lists without their first nodes are whole again", arguments: Shape.allCases)
+    @Test("Lists without their first nodes are whole again", .long, arguments: Shape.allCases)
     func listsWithoutTheirFirstNodes(_ shape: Shape) throws {
         for seed in 1...(shape == .levels ? 6 : 30) as ClosedRange<UInt64> {
             let (machine, lists) = StateVersion1Tests.machine(shape, seed: seed)

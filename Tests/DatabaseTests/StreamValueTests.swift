@@ -1,5 +1,6 @@
 import Base
 import Commands
+import LongTests
 import RESP
 import Testing
 
@@ -35,7 +36,7 @@ private struct StreamModel {
         reply.split(separator: "\r\n").compactMap { $0.hasSuffix("-0") ? UInt64($0.dropLast(2)) : nil }
     }
 
-    @Test(arguments: [1, 2, 3, 4]) func randomChangesGiveWhatAPlainModelGives(seed: Int) {
+    @Test(.long, arguments: [1, 2, 3, 4]) func randomChangesGiveWhatAPlainModelGives(seed: Int) {
         let machine = TestMachine()
         // Small nodes, so that many begin and end.
         machine.run("kv.set-parameter stream-node-max-entries \([3, 10, 100, 0][seed - 1])")

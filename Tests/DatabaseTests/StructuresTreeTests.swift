@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Database
@@ -121,7 +122,7 @@ import Testing
         return elements
     }
 
-    @Test(arguments: [-2, -1, 1, 3, 100])
+    @Test(.long, arguments: [-2, -1, 1, 3, 100])
     func behavesAsAnArray(_ limit: Int) {
         var random = RandomGenerator(seed: UInt64(bitPattern: Int64(limit)))
         var list = ChunkedList(chunk: PackedList(), limit: ListChunkLimit(limit))

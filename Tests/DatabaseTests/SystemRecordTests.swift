@@ -1,5 +1,6 @@
 import Base
 import Commands
+import LongTests
 import RESP
 import Testing
 
@@ -66,7 +67,7 @@ import Testing
         for kind in SystemRecordKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
     }
 
-    @Test func damagedRecordsAreFoundOrHarmless() throws {
+    @Test(.long) func damagedRecordsAreFoundOrHarmless() throws {
         let clients = try SystemRecordTests.clients()
         let execution = clients.machine.execution
         execution.keepLibrary(

@@ -1,11 +1,12 @@
 import Foundation
+import LongTests
 import Testing
 
 /// The program itself, in processes of its own.
 @Suite(.serialized) struct ProgramTests {
     /// Nothing but the log decides: the same log, with commands of all families, in two processes with other environments, time zones,
     /// languages and hash seeds of the runtime gives the same replies and leads to the same state.
-    @Test func digestsDoNotDependOnTheEnvironment() throws {
+    @Test(.long) func digestsDoNotDependOnTheEnvironment() throws {
         let arguments = ["--mode", "digest", "--sequences", "25", "--seed", "77"]
         let one = try Program(arguments, environment: ["TZ": "UTC", "LANG": "C", "SWIFT_DETERMINISTIC_HASHING": "1"])
         let two = try Program(
@@ -40,7 +41,7 @@ import Testing
         #expect(run.output.contains("commands show it:") && run.output.contains("again: kvdiff --mode direct --seed 1 --first "))
     }
 
-    @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
+    @Test(.long, .enabled(if: Program.hasRedis, "redis-server is not installed"))
     func severalConnectionsAreAnsweredAsByARealRedis() throws {
         let run = try Program(["--crowd", "--sequences", "5", "--length", "100"])
         #expect(run.code == 0, "\(run.output)\(run.error)")

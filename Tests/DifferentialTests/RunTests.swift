@@ -1,13 +1,14 @@
 import Base
 import Database
 import Differential
+import LongTests
 import Testing
 
 /// Two state machines against each other. They make other random choices, so the rules are exercised without a Redis.
 @Suite struct RunTests {
     private func pair() -> PairRun { PairRun(coracle: DirectSubject(), peer: DirectSubject(salt: 0x1234_5678)) }
 
-    @Test func twoMachinesWithOtherSeedsAgree() throws {
+    @Test(.long) func twoMachinesWithOtherSeedsAgree() throws {
         let run = pair()
         for number in 0..<150 {
             let outcome = try run.run(CommandSequence(SequenceOptions(), number: number))
@@ -60,7 +61,7 @@ import Testing
     }
 
     /// The forms that a long run must have met are those that sequences do meet.
-    @Test func sequencesMeetTheFormsOfValues() throws {
+    @Test(.long) func sequencesMeetTheFormsOfValues() throws {
         let subject = DirectSubject()
         var forms = FormCounts(without: UnreachableForms.of(SequenceOptions()))
         for number in 0..<400 {

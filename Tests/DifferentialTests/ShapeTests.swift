@@ -1,6 +1,7 @@
 import Base
 import Database
 import Differential
+import LongTests
 import RESP
 import Testing
 
@@ -71,7 +72,7 @@ import Testing
     }
 
     /// What a deadline is by its place is far off, long past, or followed by a pause: no reply hangs on how fast a machine is.
-    @Test func noDeadlinePassesBetweenTwoCommands() {
+    @Test(.long) func noDeadlinePassesBetweenTwoCommands() {
         let places = ["pexpire": 2, "expire": 2, "psetex": 2, "setex": 2, "restore": 2]
         for number in 0..<2000 {
             var options = SequenceOptions()

@@ -1,5 +1,6 @@
 import Base
 import Foundation
+import LongTests
 import Testing
 
 @testable import DistributedSnapshot
@@ -14,7 +15,7 @@ import Testing
         return first...last
     }
 
-    @Test(arguments: [(3, true, false), (5, true, false), (2, true, false), (3, false, false), (4, true, true)])
+    @Test(.long, arguments: [(3, true, false), (5, true, false), (2, true, false), (3, false, false), (4, true, true)])
     func everyCutIsConsistent(nodes: Int, crashes: Bool, losesMarkers: Bool) {
         var outcomes: [SnapshotOutcome: Int] = [:]
         var strict = 0

@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Foundation
 import Synchronization
+import LongTests
 import Testing
 
 import Administration
@@ -96,7 +97,7 @@ import Administration
     }
 
     /// With `--server`, kvctl either connects only to that server or fails without side effects.
-    @Test(arguments: OptionTests.commands.keys.sorted())
+    @Test(.long, arguments: OptionTests.commands.keys.sorted())
     func serverOptionNeverFallsBackToTheLocalCluster(_ name: String) throws {
         let command = try #require(OptionTests.commands[name])
         let place = FileManager.default.temporaryDirectory.appending(path: "kvctl-\(UUID().uuidString)").path

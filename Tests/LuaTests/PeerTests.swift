@@ -1,4 +1,5 @@
 import Foundation
+import LongTests
 import Testing
 
 @testable import Lua
@@ -27,7 +28,7 @@ import Testing
                 ? [] : [failure.replacingOccurrences(of: "/usr/bin/lua5.1: ", with: "").trimmingCharacters(in: .newlines)])
     }
 
-    @Test(arguments: [false, true]) func generatedProgramsGiveTheSame(isWide: Bool) throws {
+    @Test(.long, arguments: [false, true]) func generatedProgramsGiveTheSame(isWide: Bool) throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: directory) }

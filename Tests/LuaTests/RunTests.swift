@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Lua
@@ -32,7 +33,7 @@ import Testing
         #expect(lines == ["exceeded: memory"] || lines == ["test:1: string length overflow"])
     }
 
-    @Test func garbageIsNoMemory() throws {
+    @Test(.long) func garbageIsNoMemory() throws {
         let program = """
             local keep = {} for i = 1, 100 do keep[i] = {i} end
             for i = 1, 200000 do local t = {i, {i}} local s = 'text' .. i local f = function() return t end end
@@ -153,7 +154,7 @@ import Testing
     }
 
     /// Cut anywhere, a run prints the same, counts the same, and ends at the same limit.
-    @Test(arguments: 1...UInt64(24)) func aRunIsTheSameInAnyParts(_ seed: UInt64) throws {
+    @Test(.long, arguments: 1...UInt64(24)) func aRunIsTheSameInAnyParts(_ seed: UInt64) throws {
         var generator = ProgramGenerator(seed: seed, isWide: true)
         let text = generator.program()
         // Garbage for collections in the middle.

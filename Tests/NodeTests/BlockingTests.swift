@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Node
@@ -112,7 +113,7 @@ import Testing
 
     /// The reply has left, and the node is cut off before it could say so: the element is not given out again, but for a node that is silent for
     /// half a minute.
-    @Test(arguments: [false, true]) func whatANodeMayHaveHandedOverStays(_ isForEver: Bool) {
+    @Test(.long, arguments: [false, true]) func whatANodeMayHaveHandedOverStays(_ isForEver: Bool) {
         let (far, next, pusher) = (connect(one), connect(other), connect(leader))
         send("BLPOP l 0", far, one)
         send("BLPOP l 0", next, other)

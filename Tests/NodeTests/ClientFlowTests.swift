@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import LongTests
 import Testing
 
 @testable import Node
@@ -176,7 +177,7 @@ import Testing
     }
 
     /// Programs that load data often read nothing at all.
-    @Test func writesWithShortRepliesGoOnWithoutAReader() throws {
+    @Test(.long) func writesWithShortRepliesGoOnWithoutAReader() throws {
         let (cluster, machine) = try start()
         let client = cluster.connect(machine)
         cluster.deaf = [client.rawValue]

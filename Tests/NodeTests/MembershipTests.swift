@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import LongTests
 import Storage
 import Testing
 
@@ -36,7 +37,7 @@ import Testing
         #expect(cluster.machines[2].node?.raft.canServe == false && cluster.machines[3].node?.raft.canServe == false)
     }
 
-    @Test func fromOneNodeToFiveAndBack() throws {
+    @Test(.long) func fromOneNodeToFiveAndBack() throws {
         let cluster = try MiniCluster(1)
         #expect(cluster.elect() == 0)
         for _ in 2...5 { _ = try add(cluster) }
@@ -147,7 +148,7 @@ import Testing
     }
 
     /// It was started without the others before it was added, and has data.
-    @Test func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
+    @Test(.long) func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
         for number in 1...9 { #expect(cluster.ask("INCR n", leader) == ":\(number)\r\n") }
@@ -178,7 +179,7 @@ import Testing
     }
 
     /// The leader came later than the list of nodes that it is started with.
-    @Test(arguments: [[1, 2, 3], [2, 3]] as [[UInt32]])
+    @Test(.long, arguments: [[1, 2, 3], [2, 3]] as [[UInt32]])
     func whoLostItsDiskGetsItsStateFromALeaderThatItDoesNotKnow(peers: [UInt32]) throws {
         let cluster = try MiniCluster(3)
         let fourth = try add(cluster)

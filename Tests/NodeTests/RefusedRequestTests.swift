@@ -1,5 +1,6 @@
 import Base
 import Foundation
+import LongTests
 import Testing
 
 @testable import Node
@@ -22,6 +23,7 @@ import Testing
 
     /// What browsers send, in one piece as they do: nothing of it is executed.
     @Test(
+        .long,
         arguments: [
             "POST / HTTP/1.1\r\nHost: localhost:7001\r\nContent-Length: 12\r\n\r\nSET n 1\r\n",
             "GET /n HTTP/1.1\r\nHost: localhost:7001\r\n\r\nSET n 1\r\n", "SET n HTTP/1.1\r\nhost: localhost:7001\r\n\r\n",

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Node
 import Testing
 
@@ -209,7 +210,7 @@ import Testing
         #expect(numbers(client("CLIENT SETNAME web", "SUBSCRIBE news", at: 1)) == [3])
     }
 
-    @Test(arguments: [0, 1]) func aPartitionedNodeDisconnectsItsSubscribers(_ place: Int) {
+    @Test(.long, arguments: [0, 1]) func aPartitionedNodeDisconnectsItsSubscribers(_ place: Int) {
         let publisher = client(at: 2)
         let named = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: place)
         let subscribers = [named, client("PSUBSCRIBE *", at: place), client("HELLO 3", "SSUBSCRIBE news", at: place)]
@@ -265,7 +266,7 @@ import Testing
 
     /// A state file takes the place of entries that the node never applied: its listeners get what was published in them, and keyspace events, too, though
     /// their node counted as absent and nobody else listens to them.
-    @Test func aNodeThatWasBehindSendsWhatItMissed() throws {
+    @Test(.long) func aNodeThatWasBehindSendsWhatItMissed() throws {
         let cluster = try MiniCluster(3) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 16

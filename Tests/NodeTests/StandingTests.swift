@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import LongTests
 import Storage
 import Testing
 
@@ -37,7 +38,7 @@ import Testing
         return (cluster, leader, forgetful, other)
     }
 
-    @Test(arguments: Loss.allCases) func whoForgotAnAcknowledgedWriteElectsNobodyWhoLacksIt(loss: Loss) throws {
+    @Test(.long, arguments: Loss.allCases) func whoForgotAnAcknowledgedWriteElectsNobodyWhoLacksIt(loss: Loss) throws {
         let (cluster, leader, forgetful, other) = try cluster(loss)
         let machine = cluster.machines[forgetful]
         cluster.run(milliseconds: 10)

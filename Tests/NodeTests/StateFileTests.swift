@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import LongTests
 import Node
 import Storage
 import Testing
@@ -163,7 +164,7 @@ import Testing
     }
 
     /// Paper, Figure 13, step 6. It takes a second leader with the whole log that does not know yet what the first had committed.
-    @Test(arguments: [false, true])
+    @Test(.long, arguments: [false, true])
     func entriesThatOvertakeAStateFileStayBehindIt(crashesBeforeTheirWrite: Bool) throws {
         let (cluster, leader, heir, behind) = try clusterWithWholeLogAtOneFollower()
         let (first, next, away) = (Int(leader.id.rawValue) - 1, Int(heir.id.rawValue) - 1, Int(behind.id.rawValue) - 1)

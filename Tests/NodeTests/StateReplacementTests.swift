@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import LongTests
 import Storage
 import Testing
 
@@ -27,7 +28,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [true, false]) func newLeaderRequeuesElementOfNodeRemovedBeforeItJoined(installs: Bool) throws {
+    @Test(.long, arguments: [true, false]) func newLeaderRequeuesElementOfNodeRemovedBeforeItJoined(installs: Bool) throws {
         let cluster = try cluster(3)
         let leader = cluster.machines[cluster.elect()]
         let lost = Int(leader.id.rawValue) % 3
@@ -55,7 +56,7 @@ import Testing
         #expect(cluster.ask("LRANGE jobs 0 -1", fourth) == "*1\r\n$3\r\njob\r\n")
     }
 
-    @Test(arguments: [false, true]) func oldKeysAreFreedBeforeStateFileIsLoaded(firstLoadFails: Bool) throws {
+    @Test(.long, arguments: [false, true]) func oldKeysAreFreedBeforeStateFileIsLoaded(firstLoadFails: Bool) throws {
         let cluster = try cluster(3)
         let leader = cluster.machines[cluster.elect()]
         let index = Int(leader.id.rawValue) % 3

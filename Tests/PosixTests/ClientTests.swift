@@ -1,5 +1,6 @@
 import Base
 import Glibc
+import LongTests
 import Node
 import Testing
 
@@ -40,7 +41,7 @@ import Testing
         for client in clients { #expect(client.text == "x") }
     }
 
-    @Test(arguments: NetworkMode.available)
+    @Test(.long, arguments: NetworkMode.available)
     func outputThatDoesNotFitWaitsAndOthersAreServed(network: NetworkMode) throws {
         let harness = try Harness(network)
         let slow = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
@@ -190,7 +191,7 @@ import Testing
     }
 
     /// The client closes the connection after the sockets were read and before it is answered, which is long where the process stands still.
-    @Test(arguments: NetworkMode.available)
+    @Test(.long, arguments: NetworkMode.available)
     func outputForWhoLeftUnnoticedIsLost(network: NetworkMode) throws {
         let harness = try Harness(network)
         var client: TestClient? = try TestClient(port: harness.clientPort)

@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import LongTests
 import Testing
 
 @testable import Simulator
@@ -21,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func everyCommandThatIsDrawnSucceedsNowAndThen() {
+    @Test(.long) func everyCommandThatIsDrawnSucceedsNowAndThen() {
         let drawn = DrawnCommands(seed: 3)
         var answered: Set<String> = []
         var errors: [String: String] = [:]

@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import DistributedSnapshot
+import LongTests
 import Node
 import Storage
 import Testing
@@ -19,7 +20,7 @@ import Testing
         return options
     }
 
-    @Test func whatFollowsACutFitsWhatWasBefore() {
+    @Test(.long) func whatFollowsACutFitsWhatWasBefore() {
         var (restored, ranOn) = (0, 0)
         for seed in 1...5 as ClosedRange<UInt64> {
             let report = Simulation(ContinuationTests.options(seed)).run()
@@ -53,7 +54,7 @@ import Testing
         return (files, try #require(manifest), parts)
     }
 
-    @Test func aRunGoesOnFromACutAndRepeatsItself() throws {
+    @Test(.long) func aRunGoesOnFromACutAndRepeatsItself() throws {
         let (_, manifest, parts) = try cut(4)
         for seed in 1...4 as ClosedRange<UInt64> {
             let reports = try (0...1).map { _ in
@@ -98,7 +99,7 @@ import Testing
         #expect(error.map { "\($0)" }?.contains("node 1: its part is of snapshot") == true)
     }
 
-    @Test func theProgramGoesOnFromADirectory() throws {
+    @Test(.long) func theProgramGoesOnFromADirectory() throws {
         let (files, _, parts) = try cut(4)
         let directory = try ProcessTests.makeDirectory(files)
         defer { ProcessTests.remove(directory) }

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Simulator
@@ -20,7 +21,9 @@ import Testing
         return options
     }
 
-    @Test(arguments: faults.filter(\.mutants.isEmpty)) func aPlantedFaultIsFound(fault: PlantedFault) { expectFound(fault) }
+    @Test(.long, arguments: faults.filter(\.mutants.isEmpty)) func aPlantedFaultIsFound(fault: PlantedFault) {
+        expectFound(fault)
+    }
 
     func expectFound(_ fault: PlantedFault) {
         for seed in 1...20 as ClosedRange<UInt64> {

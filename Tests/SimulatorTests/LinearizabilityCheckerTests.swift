@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Simulator
@@ -158,7 +159,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         }
     }
 
-    @Test func itAgreesWithTryingAllOrders() {
+    @Test(.long) func itAgreesWithTryingAllOrders() {
         var random = RandomGenerator(seed: 7)
         var linearizable = 0
         for _ in 0..<20000 {

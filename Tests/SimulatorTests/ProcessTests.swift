@@ -1,6 +1,7 @@
 import Base
 import Foundation
 import Glibc
+import LongTests
 import Testing
 
 @testable import Simulator
@@ -44,7 +45,7 @@ import Testing
         return (process.terminationStatus, String(decoding: data, as: UTF8.self), String(decoding: complaints, as: UTF8.self))
     }
 
-    @Test func theSameSeedDoesTheSameInAnotherProcess() throws {
+    @Test(.long) func theSameSeedDoesTheSameInAnotherProcess() throws {
         let here = (41...43 as ClosedRange<UInt64>).map {
             Simulation(RunOptions(seed: $0, duration: .milliseconds(800))).run().summary
         }

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import LongTests
 import Node
 import Testing
 
@@ -13,7 +14,7 @@ import Testing
     }
 
     // Seeds whose histories the linearizability checker decides within its steps: of 3 in 100 it leaves a key undecided (6 is one).
-    @Test(arguments: [1, 2, 3, 4, 5, 7] as [UInt64])
+    @Test(.long, arguments: [1, 2, 3, 4, 5, 7] as [UInt64])
     func aSeedKeepsAllPromises(seed: UInt64) {
         let report = SimulationTests.run(SimulationTests.options(seed))
         #expect(report.violation == nil, "\(report.summary)")
@@ -50,7 +51,7 @@ import Testing
         #expect(Set(traces.map { $0.filter { !$0.hasSuffix("course of its seed") } }).count == 3)
     }
 
-    @Test func differentSeedsDoDifferentThings() {
+    @Test(.long) func differentSeedsDoDifferentThings() {
         let hashes = Set((1...4).map { SimulationTests.run(SimulationTests.options(UInt64($0))).hash.value })
         #expect(hashes.count == 4)
     }
@@ -61,7 +62,7 @@ import Testing
         .expireEarly, .strayWrite, .hideScanned,
     ]
 
-    @Test(arguments: worldFaults)
+    @Test(.long, arguments: worldFaults)
     func aPlantedFaultIsFound(fault: PlantedFault) {
         for seed in 1...20 as ClosedRange<UInt64> {
             guard let violation = SimulationTests.run(SimulationTests.options(seed, planted: fault)).violation else { continue }
@@ -114,7 +115,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatTrustsItsOwnClockIsFound() {
+    @Test(.long) func aLeaderThatTrustsItsOwnClockIsFound() {
         expectFound(.trustOwnClock, seeds: 1...20) { options in
             options.faultWeights = [(.wallJump, 2), (.crashNode, 1)]
             options.faultInterval = .milliseconds(200)

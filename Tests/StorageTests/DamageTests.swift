@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import LongTests
 import Testing
 
 @testable import Storage
@@ -29,7 +30,7 @@ import Testing
 
     /// A flipped byte is refused with its file and a place at or before it, or it does not matter. Only in the last frame
     /// is it taken for a torn write, which is why a log is sealed when it rests.
-    @Test(arguments: [false, true]) func everyByteFlipped(sealed: Bool) throws {
+    @Test(.long, arguments: [false, true]) func everyByteFlipped(sealed: Bool) throws {
         let rig = try DamageTests.smallLog(sealed: sealed)
         let last = try DamageTests.lastFrame(rig)
         let original = rig.disk.files

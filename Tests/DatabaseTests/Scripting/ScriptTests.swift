@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import RESP
 import Testing
 
@@ -119,7 +120,7 @@ import Testing
     }
 
     /// What only EVAL brought doesn't take the room of what is to stay.
-    @Test func loadedScriptsGoFirst() {
+    @Test(.long) func loadedScriptsGoFirst() {
         let machine = TestMachine()
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Lua
@@ -13,20 +14,24 @@ import Testing
     }
 
     /// Each works on about a hundred thousand bytes or elements.
-    @Test(arguments: [
-        "a = s == other", "a = s < other", "a = t[other]", "a = s .. '1'", "a = tonumber(s)", "a = s + 1",
-        "a = s:find('y', 1, true)",
-        "a = s:find('y')", "a = s:find('[yz]')", "a = s:match('^1+y')", "a = s:gsub('y', '')", "a = s:upper()", "a = s:sub(2)",
-        "a = ('1'):rep(1e5)", "a = ('%s|'):format(s)", "a = ('%q'):format(s)", "a = cjson.encode(s)", "a = cjson.decode(json)",
-        "a = cmsgpack.pack(s)", "a = cmsgpack.unpack(packed)", "a = struct.size(letters)", "a = next(emptied)",
-        "for _ in pairs(emptied) do end", "a = table.concat({s, s})", "a = table.maxn(list)", "a = cjson.encode(list)",
-        "a = cmsgpack.pack(list)", "a = ('x'):find('[' .. s .. ']')", "for _ in s:gmatch('y') do end", "table.sort(list)",
-        "pcall(error, s)", "a = struct.unpack('c100000', s)", "pcall(struct.unpack, 's', s)", "pcall(collectgarbage, s)",
-        "table.sort({s, other})", "pcall(table.concat, mixed)", "pcall(cjson.decode, open)", "pcall(cjson.encode, mixed)",
-        "pcall(cmsgpack.unpack, cut)", "a = (''):gsub('', percents)", "a = loadstring(comment)",
-        "for i = 1, 12 do unpack(list, 1, 7990) end", "for i = 1, 12 do s:byte(1, 7990) end",
-        "for i = 1, 12 do pass(s:byte(1, 7990)) end", "table.insert(list, 1, 1) table.remove(list, 1)",
-    ])
+    @Test(
+        .long,
+        arguments: [
+            "a = s == other", "a = s < other", "a = t[other]", "a = s .. '1'", "a = tonumber(s)", "a = s + 1",
+            "a = s:find('y', 1, true)",
+            "a = s:find('y')", "a = s:find('[yz]')", "a = s:match('^1+y')", "a = s:gsub('y', '')", "a = s:upper()",
+            "a = s:sub(2)",
+            "a = ('1'):rep(1e5)", "a = ('%s|'):format(s)", "a = ('%q'):format(s)", "a = cjson.encode(s)",
+            "a = cjson.decode(json)",
+            "a = cmsgpack.pack(s)", "a = cmsgpack.unpack(packed)", "a = struct.size(letters)", "a = next(emptied)",
+            "for _ in pairs(emptied) do end", "a = table.concat({s, s})", "a = table.maxn(list)", "a = cjson.encode(list)",
+            "a = cmsgpack.pack(list)", "a = ('x'):find('[' .. s .. ']')", "for _ in s:gmatch('y') do end", "table.sort(list)",
+            "pcall(error, s)", "a = struct.unpack('c100000', s)", "pcall(struct.unpack, 's', s)", "pcall(collectgarbage, s)",
+            "table.sort({s, other})", "pcall(table.concat, mixed)", "pcall(cjson.decode, open)", "pcall(cjson.encode, mixed)",
+            "pcall(cmsgpack.unpack, cut)", "a = (''):gsub('', percents)", "a = loadstring(comment)",
+            "for i = 1, 12 do unpack(list, 1, 7990) end", "for i = 1, 12 do s:byte(1, 7990) end",
+            "for i = 1, 12 do pass(s:byte(1, 7990)) end", "table.insert(list, 1, 1) table.remove(list, 1)",
+        ])
     func workIsCounted(_ statement: String) throws {
         let program = """
             local s, other, t, a = ('1'):rep(1e5), ('1'):rep(1e5), {}, nil
@@ -49,14 +54,17 @@ import Testing
     }
 
     /// What takes much for each of many arguments, elements or matches ends with the run's last instruction, not with the last of them.
-    @Test(arguments: [
-        "a = \(Array(repeating: "tiny", count: 150).joined(separator: " .. "))", "a = ('%.20g'):rep(200):format(unpack(numbers))",
-        "a = table.concat(numbers)", "a = cjson.encode(numbers)", "a = cjson.decode(json)", "a = math.max(unpack(texts))",
-        "a = bit.bor(unpack(texts))", "a = string.char(unpack(texts))", "a = struct.pack(('d'):rep(2000), unpack(texts))",
-        "a = s:match(('('):rep(30) .. '.*' .. (')'):rep(30))", "a = cjson.encode(same)", "a = cmsgpack.pack(same)",
-        "table.insert(numbers, -2^63, 1)", "a = cmsgpack.unpack(('\\144'):rep(7000))",
-        "a = ('x'):rep(2000):gsub('x', {x = tiny})", "a = ('x'):rep(2000):gsub('', ('%0'):rep(5e4))",
-    ])
+    @Test(
+        .long,
+        arguments: [
+            "a = \(Array(repeating: "tiny", count: 150).joined(separator: " .. "))",
+            "a = ('%.20g'):rep(200):format(unpack(numbers))",
+            "a = table.concat(numbers)", "a = cjson.encode(numbers)", "a = cjson.decode(json)", "a = math.max(unpack(texts))",
+            "a = bit.bor(unpack(texts))", "a = string.char(unpack(texts))", "a = struct.pack(('d'):rep(2000), unpack(texts))",
+            "a = s:match(('('):rep(30) .. '.*' .. (')'):rep(30))", "a = cjson.encode(same)", "a = cmsgpack.pack(same)",
+            "table.insert(numbers, -2^63, 1)", "a = cmsgpack.unpack(('\\144'):rep(7000))",
+            "a = ('x'):rep(2000):gsub('x', {x = tiny})", "a = ('x'):rep(2000):gsub('', ('%0'):rep(5e4))",
+        ])
     func runsEndAtTheirLimit(_ statement: String) throws {
         let program = """
             local s, tiny, a = ('1'):rep(1e5), 1.2345e-300, nil
@@ -75,9 +83,11 @@ import Testing
     }
 
     /// Native functions that call native ones again and again.
-    @Test(arguments: [
-        "load(os.clock)", "load(math.random)", "('x'):rep(1e5):gsub('x', string.upper)", "table.foreach(list, select)",
-    ])
+    @Test(
+        .long,
+        arguments: [
+            "load(os.clock)", "load(math.random)", "('x'):rep(1e5):gsub('x', string.upper)", "table.foreach(list, select)",
+        ])
     func nativeFunctionsPause(_ statement: String) throws {
         let output = LuaProgram.Output()
         let engine = try LuaProgram.engine(output, limits: CostTests.limits(2_000_000))

@@ -1,4 +1,5 @@
 import Base
+import LongTests
 import Testing
 
 @testable import Lua
@@ -23,7 +24,7 @@ import Testing
         LibraryDifferentialTests.compare(calls, try LuaProgram.run(program, name: "@program.lua"), try LuaPeer.lines(program))
     }
 
-    @Test(.enabled(if: RedisPeer.isInstalled, "redis-server is not installed"), arguments: Peers.seeds(default: 1...2))
+    @Test(.long, .enabled(if: RedisPeer.isInstalled, "redis-server is not installed"), arguments: Peers.seeds(default: 1...2))
     func additionsAgreeWithRedis(_ seed: UInt64) throws {
         var random = SampleGenerator(seed)
         let calls = (0..<6000).map { _ in random.additionCall() }
