@@ -71,7 +71,7 @@ extension Server {
             return
         }
         if !arriving.isEmpty && arriving.contains(connection) && !backend.hasArrived(socket, but: max(0, buffer.passed - place)) {
-            if !unproven.contains(connection) { unproven.append(connection) }
+            unproven.insert(connection)
             return
         }
         awaited[connection] = nil
@@ -81,7 +81,7 @@ extension Server {
 
     /// Tells the node whose output has arrived meanwhile, and goes on with closes that waited for it.
     func lookForArrivals() {
-        let waiting = unproven
+        let waiting: [ConnectionID] = unproven.ordered()
         unproven.removeAll()
         for connection in waiting where clients[connection.rawValue] != nil {
             if let buffer = handler.output(of: connection) { tellIfLeft(connection, buffer) }

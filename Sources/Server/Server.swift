@@ -55,7 +55,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Those of them whose output has to arrive (`NodeEffects.awaitArrival`).
     var arriving: Set<ConnectionID> = []
     /// Of these, the ones to which all was sent.
-    var unproven: [ConnectionID] = []
+    var unproven: Set<ConnectionID> = []
     var dialler: Dialler
     /// Made for the first script (`Server+Pulses`).
     var pacemaker: Pacemaker?
