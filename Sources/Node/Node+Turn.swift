@@ -76,7 +76,10 @@ extension Node {
         let work = statistics.commandsTaken + statistics.entriesApplied + statistics.readRequests
         defer { workBefore = work }
         if work != workBefore { pace.noteWork(now.instant) }
-        return group.encodesState ? pace.slice(now: now.instant) : 0
+        guard group.encodesState else { return 0 }
+        let data: Int = group.machine.dataBytes
+        let catchUp: Int = memory.gauge.report.catchUpBytes(held: group.machine.usedMemory - data, data: data)
+        return max(pace.slice(now: now.instant), catchUp)
     }
 
     /// Whether commands wait to be proposed or requested at once.

@@ -32,6 +32,20 @@ struct MemoryReport: Equatable {
     /// What one command may use temporarily. Buffers grow by doubling, so it takes up to twice as much for a moment.
     func workBytes(data: Int) -> Int { max(MemoryReport.workBytesMin, (availableBytes(data: data) + reserveBytes) / 4) }
     static let workBytesMin: Int = 1 << 20
+
+    /// How many bytes of state to encode in this turn, regardless of `--state-rate`; 0 while memory is not short.
+    ///
+    /// A state file, snapshot or digest holds the old value of every key that changes before it is encoded. Writes that outpace the
+    /// encoding would double the data, and evicting would free nothing.
+    ///
+    /// - Parameter held: bytes of the state machine that are not data.
+    func catchUpBytes(held: Int, data: Int) -> Int {
+        if limitBytes == 0 { return 0 }
+        let excess: Int = held - max(MemoryReport.workBytesMin, availableBytes(data: data) / 8)
+        return max(0, min(excess, limitBytes / 64, MemoryReport.catchUpBytesMax))
+    }
+    /// Keeps a turn within a few milliseconds.
+    private static let catchUpBytesMax: Int = 4 << 20
 }
 
 /// Works out this node's `MemoryReport` from the driver's samples.
