@@ -12,6 +12,9 @@ package struct MemoryLimits: Sendable {
         package var sharedFreeBytes: Int?
         /// The same for all processes that share that RAM or cgroup.
         package var pool: UInt64 = 0
+
+        /// The most that the process can use if nothing else grows; nil if there is no known limit.
+        package var limitBytes: Int? { [privateFreeBytes, sharedFreeBytes].compactMap { $0 }.min().map { residentBytes + $0 } }
     }
 
     /// The names of a cgroup's files.

@@ -41,6 +41,9 @@ struct Startup {
     private mutating func start() throws -> NodeServer {
         let signals = try SignalInbox()
         raiseLimits()
+        if let limit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes {
+            options.node.scaleBuffers(toMemoryLimit: limit)
+        }
         let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
