@@ -332,11 +332,17 @@ final class ScriptHost {
         }
         if !(0..<4).contains(level) { throw raised("ERR Invalid debug level.", call.heap) }
         let text = ByteBuffer(capacity: 64)
+        // The arguments may repeat one long string thousands of times. What the log would cut off is charged, but not copied.
+        var omittedBytes: Int = 0
         for index in 1..<call.count {
             if index > 1 { text.append(" ") }
-            _ = call.appendText(index, to: text)
+            if text.count >= Deliveries.logLineBytesMax, let string = call[index].string {
+                omittedBytes += string.view.count
+            } else {
+                _ = call.appendText(index, to: text)
+            }
         }
-        try call.charge(1000 + text.count)
+        try call.charge(1000 + text.count + omittedBytes)
         let execution = host(call).execution
         execution.deliveries.log(level: Int(level), text.view, by: execution.isRead ? nil : execution.item.owner)
     }

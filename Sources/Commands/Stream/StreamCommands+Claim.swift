@@ -12,6 +12,7 @@ extension StreamCommands {
             complexity: "O(M log N) for M pending entries looked at",
             summary: "Takes over pending entries that were idle for long, of whatever consumer.",
             tips: ["nondeterministic_output"],
+            traits: [.claimsEntries],
             body: .write(xautoclaim, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "xclaim",
@@ -21,6 +22,7 @@ extension StreamCommands {
             since: "5.0.0",
             complexity: "O(log N) for each ID",
             summary: "Takes over pending entries of another consumer.", tips: ["nondeterministic_output"],
+            traits: [.claimsEntries],
             body: .write(xclaim, reply: .storedData, work: .argumentsAndReply)),
     ]
 
@@ -152,21 +154,20 @@ extension StreamCommands {
         guard let edit = value.edit(arguments[2]) else { return noSuchKeyOrGroup(execution) }
         let (group, now) = (edit.group, execution.nowMilliseconds)
         var consumer = consumer(named: arguments[3], in: group, now: now, of: arguments[1], execution)
-        let entries = ByteBuffer(capacity: 256)
-        let writer = ReplyWriter(entries, version: execution.reply.version, discards: execution.reply.discards)
-        var (deleted, claimed, left) = ([StreamID](), 0, claim.count)
+        // The cursor comes first in the reply. Only IDs are collected until it is known, so that the reply's memory limit covers the entries.
+        var claimed: [StreamID] = []
+        var (deleted, left) = ([StreamID](), claim.count)
         var attempts = left * attemptsPerClaim
         var next = group.firstPending(from: claim.start)
         while attempts > 0 && left > 0, let (id, old) = next {
             attempts -= 1
-            if let entry = value.entries.find(id) {
+            if value.entries.find(id) != nil {
                 if claim.idleMin == 0 || now &- old.deliveryTime >= claim.idleMin {
                     let count = claim.justIDs ? old.deliveryCount : old.deliveryCount &+ 1
                     let new = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: count)
                     group.put(id, new, old: old)
-                    if claim.justIDs { writer.streamID(id) } else { writer.streamEntry(entry) }
                     consumer.activeTime = now
-                    claimed += 1
+                    claimed.append(id)
                     left -= 1
                 }
             } else {
@@ -182,8 +183,10 @@ extension StreamCommands {
         let reply = execution.reply
         reply.array(3)
         reply.streamID(next?.id ?? .zero)
-        reply.array(claimed)
-        reply.preformatted(entries.view)
+        reply.array(claimed.count)
+        for id in claimed where !reply.discards {
+            if claim.justIDs { reply.streamID(id) } else if let entry = value.entries.find(id) { reply.streamEntry(entry) }
+        }
         reply.array(deleted.count)
         for id in deleted { reply.streamID(id) }
     }

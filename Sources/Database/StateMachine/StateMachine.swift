@@ -254,9 +254,10 @@ package final class StateMachine {
         if execution.isObserved { execution.settle() }
     }
 
-    /// Whether the current item is one command that writes data: no script, no transaction and no read in the log.
+    /// Whether the current item is one command that writes data: no script, no transaction, no claim and no read in the log.
     package var isPlainWrite: Bool {
-        resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && $0.scope(of: arguments) == .write } ?? false
+        resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && !$0.claimsEntries && $0.scope(of: arguments) == .write }
+            ?? false
     }
 
     /// Whether the command that was carried out last waits for data: its reply comes later, as a delivery.

@@ -47,6 +47,11 @@ package final class Deliveries {
     /// Whose waiting command is carried out (`Delivery.changedKey`).
     private var changer: UInt64?
 
+    /// Limits on `redis.log`. Its lines stay in memory until the script or transaction has ended.
+    package static let logLineBytesMax: Int = 1024
+    private static let logLinesMax: Int = 1000
+    private var logLineCount: Int = 0
+
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
     /// Whether a connection is the audience's.
@@ -75,8 +80,14 @@ package final class Deliveries {
     /// Has the audience write a line into its log, where the script is one of its clients' (`owner` is nil for a read).
     package func log(level: Int, _ text: ByteView, by owner: NodeID?) {
         guard let audience, owner == nil || owner == audience.owner else { return }
+        logLineCount += 1
+        if logLineCount > Deliveries.logLinesMax + 1 { return }
         let start = bytes.count
-        bytes.append(text.slice(0, min(text.count, 1024)))
+        if logLineCount > Deliveries.logLinesMax {
+            bytes.append(text: "(more than \(Deliveries.logLinesMax) lines; the rest is dropped)")
+        } else {
+            bytes.append(text.slice(0, min(text.count, Deliveries.logLineBytesMax)))
+        }
         list.append(.log(level: level, start..<bytes.count))
     }
 
@@ -165,6 +176,7 @@ package final class Deliveries {
         list.clear()
         bytes.removeAll()
         connections.clear()
+        logLineCount = 0
         if !denials.isEmpty { denials = [] }
     }
 

@@ -28,6 +28,8 @@ package final class Command: Sendable {
     package let work: CommandWork
     /// See `CommandTraits.movesElement`.
     package let movesElement: Bool
+    /// See `CommandTraits.claimsEntries`.
+    let claimsEntries: Bool
     private let isConditional: Bool
     /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
     package let growthFactor: Int
@@ -62,6 +64,7 @@ package final class Command: Sendable {
         let factor: Int = definition.group == .sortedSet || definition.group == .geo ? Command.growthFactorMax : 1
         growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
         movesElement = definition.traits.contains(.movesElement)
+        claimsEntries = definition.traits.contains(.claimsEntries)
         isConditional = !definition.readsWithout.isEmpty
         body = definition.body?.function
         var made: [Command] = []
