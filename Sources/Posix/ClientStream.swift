@@ -80,7 +80,7 @@ package final class ClientStream {
         let session = try context.session(.client(serverName: serverName), output: output)
         tls = (TLSStream(session, output: output), ByteBuffer())
         while !session.isEstablished || !output.isEmpty {
-            if SystemClock.instant() >= deadline { throw SecurityError("it does not answer the handshake") }
+            if SystemClock.instant() >= deadline { throw SecurityError("the handshake timed out") }
             switch output.isEmpty ? receive(tlsRecordBytesMax, into: input) : sendRaw(output) {
             case .done: break
             case .wouldBlock: _ = wait(forRoom: !output.isEmpty, until: deadline)

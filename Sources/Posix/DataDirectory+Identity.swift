@@ -25,8 +25,8 @@ extension DataDirectory {
         if !names.isEmpty {
             throw .wrongIdentity(
                 file: path,
-                reason: "it has files, but no file \"\(NodeIdentity.fileName.text)\" that says whose they are; "
-                    + "restore that file, or give an empty directory with --data")
+                reason: "it is not empty, but its identity file \"\(NodeIdentity.fileName.text)\" is missing; "
+                    + "restore that file, or choose an empty directory with --data")
         }
         return false
     }
@@ -36,13 +36,13 @@ extension DataDirectory {
             throw .wrongIdentity(
                 file: path,
                 reason: "it belongs to cluster \(found.clusterID), and this node was started with --cluster-id \(clusterID); "
-                    + "start it with the right one, or give another directory with --data")
+                    + "correct the option, or choose another directory with --data")
         }
         if found.nodeID != nodeID {
             throw .wrongIdentity(
                 file: path,
                 reason: "it belongs to node \(found.nodeID), and this node was started with --id \(nodeID); "
-                    + "start it with the right one, or give another directory with --data")
+                    + "correct the option, or choose another directory with --data")
         }
     }
 
@@ -96,19 +96,19 @@ extension DataDirectory {
     package func requireMembers(_ members: MemberList, found: MemberList, of id: NodeID) throws(PosixError) {
         do throws(StorageError) {
             if found == members { return }
-            let lists = "it is of a cluster of \(found), and was started for one of \(members); "
+            let lists = "it belongs to a cluster of \(found), but this node was started for a cluster of \(members); "
             guard found == MemberList([id]) else {
                 throw .wrongIdentity(
                     file: path,
                     reason: lists
-                        + "name the nodes of its cluster with --peers (addresses may change), or give another directory with --data"
+                        + "list the nodes of its cluster in --peers (addresses may change), or choose another directory with --data"
                 )
             }
             throw .wrongIdentity(
                 file: path,
                 reason: lists
-                    + "its first start was without --peers. If nothing in it is needed, start the node with an empty directory. If "
-                    + "something is, start it without --peers, take a snapshot of it, and restore that as a new cluster with --nodes"
+                    + "its first start was without --peers. If you don't need its data, start the node with an empty directory. "
+                    + "Otherwise start it without --peers, take a snapshot, and restore that as a new cluster with --nodes"
             )
         } catch {
             throw .identity(path: path, reason: DataDirectory.reason(error))

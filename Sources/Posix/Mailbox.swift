@@ -29,7 +29,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
         // A watching loop must not block if it reads the counter; a thread waits by reading it.
         let flags = coracle_eventfd_cloexec() | (isWatched ? coracle_eventfd_nonblock() : 0)
         descriptor = eventfd(0, flags)
-        if descriptor < 0 { throw .system(operation: "make an eventfd", code: coracle_errno()) }
+        if descriptor < 0 { throw .system(operation: "create an eventfd", code: coracle_errno()) }
     }
 
     deinit { Glibc.close(descriptor) }

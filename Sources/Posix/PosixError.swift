@@ -28,9 +28,9 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .address(let text, let reason):
-            "\"\(text)\" is no address to use: \(reason); give HOST:PORT, as in 127.0.0.1:7001 or [::1]:7001"
+            "\"\(text)\" is not a valid address: \(reason); use HOST:PORT, as in 127.0.0.1:7001 or [::1]:7001"
         case .listen(let address, EADDRINUSE):
-            "can't listen on \(address): the port is in use; stop the process that has it or choose another port"
+            "can't listen on \(address): the port is in use; stop the process that uses it or choose another port"
         case .listen(let address, EADDRNOTAVAIL):
             "can't listen on \(address): this machine has no such address; use one of its own, 127.0.0.1 or 0.0.0.0"
         case .listen(let address, EACCES):
@@ -44,7 +44,7 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
             "can't \(operation) \(path): \(errorText(code)); \(directoryAdvice(code))"
         case .directoryInUse(let path, let process):
             "data directory \(path) is in use by \(process.map { "process \($0)" } ?? "another process"); "
-                + "stop that one, or give this node a directory of its own"
+                + "stop that process, or choose another directory with --data"
         case .identity(let path, let reason):
             "data directory \(path) can't be used by this node: \(reason)"
         case .system(let operation, let code):
@@ -59,10 +59,10 @@ private let raiseDescriptorLimit: String =
 /// What to do when a data directory can't be used.
 private func directoryAdvice(_ code: Int32) -> String {
     switch code {
-    case EACCES, EPERM, EROFS: "make it writable for this user, or give another directory with --data"
+    case EACCES, EPERM, EROFS: "make it writable for this user, or choose another directory with --data"
     case ENOSPC, EDQUOT: "free space and start the node again"
     case EMFILE, ENFILE: raiseDescriptorLimit
-    case ENOTDIR: "a file is in the way; give another directory with --data"
+    case ENOTDIR: "part of the path is a file; choose another directory with --data"
     default: "check the path given with --data"
     }
 }
@@ -96,8 +96,8 @@ package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible 
         if code == EMFILE || code == ENFILE {
             return "\(reason); the node stops because it has no file descriptor left; \(raiseDescriptorLimit)"
         }
-        return "\(reason); the node stops, because after a failed write or sync the disk's "
-            + "content is not known; check the disk and start it again"
+        return "\(reason); the node stops because the disk's contents are unknown after a failed write or fsync; "
+            + "check the disk and start it again"
     }
 }
 

@@ -21,7 +21,7 @@ package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
         if host.hasPrefix("[") && host.hasSuffix("]") {
             host = host.dropFirst().dropLast()
         } else if host.contains(":") {
-            throw .address(text: text, reason: "an IPv6 address stands in brackets")
+            throw .address(text: text, reason: "an IPv6 address must be in brackets")
         }
         if host.isEmpty { throw .address(text: text, reason: "it has no host") }
         if host.utf8.count > 255 { throw .address(text: text, reason: "its host is longer than 255 bytes") }

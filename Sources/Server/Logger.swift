@@ -69,7 +69,7 @@ package final class Logger {
             return
         }
         if dropped > 0 {
-            write(format(.warning, "\(dropped) log lines were dropped, because nobody read them"))
+            write(format(.warning, "\(dropped) log lines were dropped because standard error was not being read"))
             dropped = 0
         }
         write(format(level, message()))

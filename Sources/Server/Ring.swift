@@ -60,7 +60,7 @@ final class Ring {
                 try Mapping(16 * Ring.bufferCount), try Mapping(Ring.bufferCount * Ring.bufferBytes),
             ]
             if coracle_ring_provide(descriptor, mappings[2].at(0), UInt32(Ring.bufferCount)) != 0 {
-                throw .system(operation: "give buffers to io_uring", code: coracle_errno())
+                throw .system(operation: "register buffers with io_uring", code: coracle_errno())
             }
         } catch {
             close(descriptor)

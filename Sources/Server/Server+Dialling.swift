@@ -126,7 +126,7 @@ extension Server {
     func learn(_ address: String, of node: NodeID) {
         if options.peers[node] != nil { return }
         do { dialler.addresses[node] = try HostAndPort(address) } catch {
-            logger.log(.warning, "the cluster has '\(address)' as the address of node \(node): \(error)")
+            logger.log(.warning, "the cluster's address for node \(node), '\(address)', is invalid: \(error)")
         }
     }
 
@@ -134,7 +134,7 @@ extension Server {
         if dialler.isDialling(node) { return }
         statistics.dials += 1
         guard let address = dialler.addresses[node] else {
-            carryDialFailure(node, "no address of node \(node) is known")
+            carryDialFailure(node, "the address of node \(node) is unknown")
             return
         }
         let deadline = now.instant + options.dialTime
@@ -153,7 +153,7 @@ extension Server {
             let question = dialler.begin(node, deadline: deadline)
             if dialler.resolver?.ask(question, address) != true {
                 dialler.finish(node)
-                carryDialFailure(node, "too many names wait to be resolved")
+                carryDialFailure(node, "too many DNS lookups are pending")
             }
         } catch {
             carryDialFailure(node, error.description)
@@ -204,7 +204,7 @@ extension Server {
 
     func expireDials() {
         if dialler.dials.isEmpty { return }
-        for node in dialler.overdue(now.instant) { dialFailed(node, "its name was not resolved in time") }
+        for node in dialler.overdue(now.instant) { dialFailed(node, "the DNS lookup timed out") }
     }
 
     /// A dial failed while events are delivered.

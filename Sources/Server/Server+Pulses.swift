@@ -9,7 +9,7 @@ extension Server {
         deliver(.turnEnded)
         wasHeldUp = pacemaker?.end() ?? false
         if wasHeldUp, case let time = SystemClock.instant() - now.instant, time > .milliseconds(500) {
-            logger.log(.notice, "a turn with a script that could not pause took \(time.rawValue / 1_000_000) ms")
+            logger.log(.notice, "a script blocked the event loop for \(time.rawValue / 1_000_000) ms")
         }
         if outputAhead.isEmpty { return }
         for link in outputAhead.keys { sendOutput(of: link) }

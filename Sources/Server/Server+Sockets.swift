@@ -38,7 +38,7 @@ extension Server {
             outOfDescriptors
             ? "the process has no file descriptor left for connections; raise the limit (ulimit -n) or lower --max-clients"
             : "the limit of \(limit) is reached"
-        logger.log(.warning, "refused a \(who) connection (\(refusedSinceReport) refused since the last such line): \(reason)")
+        logger.log(.warning, "refused a \(who) connection (\(refusedSinceReport) refused since the last report): \(reason)")
         refusedSinceReport = 0
     }
 

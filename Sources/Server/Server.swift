@@ -151,7 +151,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             throw .failed(error)
         }
         if emptyTurns == options.emptyTurnsMax {
-            logger.log(.warning, "the node asks for turns in which nothing happens; please report this")
+            logger.log(.warning, "the event loop is spinning without work and is being throttled; please report this as a bug")
         }
         isFirstTurn = false
         statistics.turns += 1
@@ -233,7 +233,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         if signalsSeen >= 2 {
             end = .interrupted
         } else if signalsSeen == 1 && shutdownDeadline == .never {
-            logger.log(.notice, "asked to stop; a second signal ends at once")
+            logger.log(.notice, "shutting down; a second signal stops the node immediately")
             shutdownDeadline = now.instant + options.shutdownTime
             deliver(.shutdownRequested)
         }
@@ -243,9 +243,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private func hungUp() {
         defer { secure?.reload() }
         do throws(PosixError) {
-            if let path = try logger.reopen() { return logger.log(.notice, "SIGHUP: the log goes on in \(path)") }
-            if secure?.isActive != true { logger.log(.notice, "SIGHUP: nothing to do, the log goes to no file") }
-        } catch { logger.log(.warning, "SIGHUP: the log goes on where it was: \(error)") }
+            if let path = try logger.reopen() { return logger.log(.notice, "SIGHUP: reopened the log file \(path)") }
+            if secure?.isActive != true { logger.log(.notice, "SIGHUP: nothing to do, the log is not a file") }
+        } catch { logger.log(.warning, "SIGHUP: can't reopen the log file, keeping the old one: \(error)") }
     }
 
     private func reportMemory() {
@@ -262,7 +262,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             ProcessInformation.update(statistics)
             if disk.isDirectoryRemoved {
                 logger.log(
-                    .error, "the data directory was removed while the node ran: what it acknowledges would be gone with it")
+                    .error,
+                    "the data directory was removed while the node was running; stopping, because writes are no longer durable")
                 end = .diskFailed(disk.removal)
             }
             nextProcessUpdate = now.instant + .milliseconds(1000)

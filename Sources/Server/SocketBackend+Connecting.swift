@@ -124,10 +124,10 @@ extension SocketBackend {
 
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
         let made = StreamSocket.make(family: address.family)
-        if made < 0 { throw .system(operation: "make a socket", code: coracle_errno()) }
+        if made < 0 { throw .system(operation: "create a socket", code: coracle_errno()) }
         guard let descriptor = movedBelowCeiling(made) else {
             Glibc.close(made)
-            throw .system(operation: "make a socket", code: EMFILE)
+            throw .system(operation: "create a socket", code: EMFILE)
         }
         let result = address.withRaw { Glibc.connect(descriptor, $0, $1) }
         if result != 0 && coracle_errno() != EINPROGRESS && coracle_errno() != EINTR {
@@ -155,7 +155,7 @@ extension SocketBackend {
         // TCP connects a socket to itself when it dials a port of its own machine that nobody listens on and the kernel
         // happens to give it that same port (RFC 9293, simultaneous open).
         if SocketAddress.local(of: descriptor).text == other.text {
-            end(index, reason: "nobody listens there", sink: sink)
+            end(index, reason: "nothing is listening on that port", sink: sink)
             return
         }
         slots[index].role = .open

@@ -108,7 +108,7 @@ package final class SocketBackend: NetworkBackend {
         }
         statistics.network = (ring == nil ? NetworkMode.epoll : .ring).rawValue
         epoll = epoll_create1(coracle_epoll_cloexec())
-        if epoll < 0 { throw .system(operation: "make an epoll instance", code: coracle_errno()) }
+        if epoll < 0 { throw .system(operation: "create an epoll instance", code: coracle_errno()) }
         reserve = open("/dev/null", O_RDONLY | O_CLOEXEC)
         readBuffer = .allocate(byteCount: options.readBytes, alignment: 4096)
         events = .allocate(capacity: options.eventsMax)

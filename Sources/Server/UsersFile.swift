@@ -32,7 +32,7 @@ package enum UsersFile {
         defer { close(descriptor) }
         var status = stat()
         if fstat(descriptor, &status) != 0 || status.st_mode & S_IFMT != S_IFREG {
-            throw Failure("read", path, "it is no regular file")
+            throw Failure("read", path, "it is not a regular file")
         }
         var bytes: [UInt8] = []
         var piece = [UInt8](repeating: 0, count: 1 << 16)

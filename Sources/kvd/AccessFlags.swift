@@ -13,15 +13,15 @@ enum Answer: String, CaseIterable, ArgumentValue {
 enum AccessFlags {
     static let passwordFile = Option<String>(
         "requirepass-file", placeholder: "file",
-        help: "A file with the password of the user 'default', for a cluster in which no user or password was ever set.")
+        help: "A file with the initial password of the user 'default'. Ignored once the cluster has had users or a password set.")
     static let usersFile = Option<String>(
         "aclfile", placeholder: "file",
-        help: "A file of users, for a cluster in which no user or password was ever set, and for ACL LOAD and ACL SAVE.")
+        help: "The ACL file for ACL LOAD and ACL SAVE. It also provides the initial users if no user or password was ever set.")
     static let protectedMode = Option<Answer>(
         "protected-mode", placeholder: "yes|no",
         help:
-            "Whether this node refuses clients beyond loopback while the user 'default' has no password. Without it the cluster's "
-            + "parameter counts, which is 'yes' unless an earlier release made the cluster.")
+            "Refuse non-loopback clients while the user 'default' has no password. Defaults to the cluster's protected-mode "
+            + "parameter, which is 'yes' unless an earlier release created the cluster.")
 
     /// Reads the files that the options name.
     static func read(_ values: Values, into access: inout AccessOptions) -> Options.Problem? {
@@ -35,7 +35,7 @@ enum AccessFlags {
             case (nil, let path?): try access.begin(withUsers: UsersFile.read(path), path: path, commands: .standard)
             default:
                 return Options.Problem(
-                    message: "give --requirepass-file or --aclfile, not both: the file of users has a line for 'default'")
+                    message: "use --requirepass-file or --aclfile, not both: the ACL file sets the password of 'default'")
             }
             return nil
         } catch {
@@ -46,7 +46,7 @@ enum AccessFlags {
     private static func password(in path: String) throws(UsersFile.Failure) -> [UInt8] {
         let lines = try UsersFile.read(path).split { $0 == 0x0A || $0 == 0x0D }
         guard lines.count == 1, lines[0].count <= 16384 else {
-            throw UsersFile.Failure("use", path, "a password is one line of 1 to 16384 bytes")
+            throw UsersFile.Failure("use", path, "the password must be one line of 1 to 16384 bytes")
         }
         return Array(lines[0])
     }

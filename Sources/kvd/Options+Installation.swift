@@ -4,14 +4,15 @@ import Glibc
 /// The configuration file, and the end of the man page.
 extension Options {
     static let configurationPath = Option<String>(
-        "config", placeholder: "file", help: "A file with options, one 'name value' a line. The command line overrides it.")
-    static let checkOnly = Flag("check", help: "Check the options and what they name, change nothing, and end.")
+        "config", placeholder: "file",
+        help: "A configuration file with one 'name value' per line. Command-line options override it.")
+    static let checkOnly = Flag("check", help: "Validate the options, files and addresses, then exit without changing anything.")
 
     static let installation = Installation(
         manualSections: [
             (
                 "EXIT STATUS",
-                "0 after an orderly stop or a passed check, 1 when the node can't start, 64 for wrong options, 74 when the disk failed."
+                "0 after a graceful shutdown or a successful --check, 1 if the node can't start, 64 for invalid options, 74 after a disk failure."
             ),
             ("FILES", "The systemd service 'coracle' reads /etc/coracle/kvd.conf and keeps its data in /var/lib/coracle."),
             ("SEE ALSO", "kvctl(1), and the guides in share/doc/coracle of the installation."),

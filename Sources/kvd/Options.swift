@@ -61,7 +61,7 @@ struct PeerList: ArgumentValue {
         }
         self.addresses = addresses
     }
-    static var expectation: String { "ID=HOST:PORT of each node, with commas between them and no id twice" }
+    static var expectation: String { "a comma-separated list of ID=HOST:PORT with distinct ids" }
 }
 
 /// MIN..MAX in milliseconds.
@@ -98,72 +98,72 @@ struct Options: Sendable {
 
 extension Options {
     private static let id = Option<UInt64>(
-        "id", isRequired: true, placeholder: "n", help: "This node's number in the cluster, 1 and up.",
+        "id", isRequired: true, placeholder: "n", help: "This node's id: a positive number that is unique in the cluster.",
         problem: { $0 >= 1 && $0 <= UInt64(UInt32.max) ? nil : "a number from 1 to \(UInt32.max)" })
     private static let clusterID = Option<ClusterIDText>(
         "cluster-id", isRequired: true, placeholder: "hex",
-        help: "The cluster's identity, 32 hexadecimal digits, the same on all nodes and drawn once.")
+        help: "The cluster id: 32 random hexadecimal digits, the same on all nodes.")
     private static let data = Option<String>(
-        "data", isRequired: true, placeholder: "dir", help: "The node's data directory; made when it is missing.")
+        "data", isRequired: true, placeholder: "dir", help: "The data directory. It is created if it does not exist.")
     private static let listen = Option<Address>(
         "listen", default: Address(argument: "127.0.0.1:7001"), placeholder: "host:port",
-        help: "Where clients connect; of a name, all addresses that this machine has.")
+        help: "The address for clients. With a host name, the node listens on all of its local addresses.")
     private static let peerListen = Option<Address>(
         "peer-listen", default: Address(argument: "127.0.0.1:7101"), placeholder: "host:port",
-        help: "Where the other nodes connect; of a name, all addresses that this machine has.")
+        help: "The address for other nodes. With a host name, the node listens on all of its local addresses.")
     private static let peers = Option<PeerList>(
         "peers", placeholder: "list",
-        help: "The nodes of the cluster with their peer addresses, as 1=host:port,2=host:port,3=host:port. This node may be "
-            + "left out. A name is looked up for each connection, and all of its addresses are tried. Without it the cluster is this node alone."
+        help: "The cluster's nodes and their peer addresses, as 1=host:port,2=host:port,3=host:port. This node may be omitted. "
+            + "Host names are resolved for each connection, and every address is tried. Without this option the node forms a "
+            + "single-node cluster."
     )
     private static let http = Option<Address>(
         "http", placeholder: "host:port",
         help:
-            "Where the node answers HTTP: a page for people, /metrics for Prometheus, /health and /ready. Without it, nowhere. Whoever "
-            + "reaches it can read all of that, and change nothing.")
+            "The address for HTTP: a status page, /metrics for Prometheus, /health and /ready. All are read-only and need no "
+            + "password. Off by default.")
     private static let logLevel = Option<LevelName>(
         "log-level", default: LevelName(argument: "info"), placeholder: "level",
-        help: "What is logged: debug, info, notice, warning or error and what is graver.")
+        help: "The lowest level that is logged: debug, info, notice, warning or error.")
     private static let electionTimeout = Option<TimeRange>(
         "election-timeout-ms", default: TimeRange(argument: "250..500"), placeholder: "min..max",
-        help: "How long a follower hears nothing before it stands for election: a random time from this range.")
+        help: "Raft election timeout. A follower starts an election after a random time in this range without a leader.")
     private static let heartbeat = Option<UInt64>(
-        "heartbeat-ms", default: 50, placeholder: "ms", help: "How long a leader says nothing to a peer at most.",
+        "heartbeat-ms", default: 50, placeholder: "ms", help: "Raft heartbeat interval.",
         problem: { $0 >= 1 && $0 <= 10_000 ? nil : "a number from 1 to 10000" })
     private static let segmentBytes = Option<Int>(
-        "segment-bytes", default: 64 << 20, placeholder: "n", help: "Size of a log segment: a multiple of 4096.",
+        "segment-bytes", default: 64 << 20, placeholder: "n", help: "Size of a write-ahead log segment, a multiple of 4096.",
         problem: { value in
             value >= 1 << 16 && value <= 1 << 32 && value % LogOptions.blockBytes == 0
                 ? nil : "a multiple of 4096 from 65536 to 4294967296"
         })
     private static let stateFileLogBytes = Option<Int>(
         "state-file-log-bytes", default: 64 << 20, placeholder: "n",
-        help: "How many bytes the log grows before a state file is written and the log's older part goes; more when the state "
-            + "file itself is longer.",
+        help: "Write a state file (a Raft snapshot) and compact the log after the log has grown by this many bytes, or by the "
+            + "size of the last state file if that is larger.",
         problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
     private static let digestCheckSeconds = Option<Int>(
         "digest-check-seconds", default: 600, placeholder: "seconds",
-        help: "How often this node, as leader, has the replicas compare digests of their data; 0 turns the check off.",
+        help: "Interval at which the leader checks the replicas for divergence by comparing digests. 0 turns the check off.",
         problem: { $0 >= 0 && $0 <= 604_800 ? nil : "a number from 0 to 604800" })
     private static let stateRate = Option<Int>(
         "state-rate", default: 8 << 20, placeholder: "bytes",
         help:
-            "How many bytes a second a state file, or a part of a snapshot, grows while clients are served; more when the state "
-            + "would take longer than a minute.",
+            "Bytes per second at which state files and snapshots are written while clients are active. The node writes faster "
+            + "if a file would take more than a minute, or if memory is short.",
         problem: { $0 >= 1 << 16 && $0 <= 1 << 40 ? nil : "a number from 65536 to 1099511627776" })
     private static let network = Option<NetworkMode>(
         "network", default: .auto, placeholder: "mode",
-        help: "How sockets are served. auto takes io_uring where the kernel (6.1 or newer) allows it, else epoll.")
+        help: "The network backend. 'auto' uses io_uring if the kernel (6.1 or newer) allows it, and epoll otherwise.")
     private static let diskMode = Option<DiskMode>(
         "disk-mode", default: .auto, placeholder: "mode",
-        help: "Who writes the log: the kernel while the event loop goes on (async; needs direct writes), the event loop "
-            + "(inline), a thread, or the best of them that this machine offers (auto). Where io_submit blocks, async and auto "
-            + "use the thread.")
+        help: "How the log is written: with io_submit ('async', needs direct I/O), by the event loop ('inline') or by a writer "
+            + "thread ('thread'). 'auto' picks the best available mode. If io_submit blocks, 'async' and 'auto' use the thread.")
     private static let directIO = Option<Switch>(
         "direct-io", default: .on, placeholder: "on|off",
-        help: "Whether log writes bypass the page cache, where the file system allows it.")
+        help: "Write the log with O_DIRECT, if the file system supports it.")
     private static let clientsMax = Option<Int>(
-        "max-clients", default: 10_000, placeholder: "n", help: "Client connections at most.",
+        "max-clients", default: 10_000, placeholder: "n", help: "Maximum number of client connections.",
         problem: { $0 >= 1 && $0 <= 1_000_000 ? nil : "a number from 1 to 1000000" })
 
     private static let memoryLimit = Option<String>(
@@ -179,10 +179,10 @@ extension Options {
     static let command = ToolCommand<@Sendable (Values) -> Result<Options, Problem>>(
         "kvd", abstract: "A node of a Coracle cluster: a replicated key-value store that speaks the Redis protocol.",
         discussion: """
-            Three nodes on one machine are started more easily with 'kvctl cluster up'.
+            To run three nodes on one machine, use 'kvctl cluster up'.
 
-            SIGTERM and SIGINT end the node in order, a second one at once. SIGHUP ends nothing: where the log (standard error) goes to a \
-            file, it goes on in a new one when the old one was moved away; and certificates and the secret are read again.
+            SIGTERM or SIGINT shuts the node down gracefully; a second signal stops it immediately. SIGHUP reloads certificates \
+            and the peer secret, and reopens the log file if standard error is redirected to one.
             """,
         version: Version.line(program: "kvd"),
         declares: [
@@ -202,7 +202,7 @@ extension Options {
         let id = NodeID(UInt32(truncatingIfNeeded: values[Self.id]))
         var addresses = values[ifGiven: peers]?.addresses ?? [:]
         if addresses.count > 9 {
-            return .failure(Problem(message: "--peers names \(addresses.count) nodes; at most 9 make a cluster"))
+            return .failure(Problem(message: "--peers lists \(addresses.count) nodes; a cluster has at most 9"))
         }
         addresses[id] = addresses[id] ?? values[peerListen].value
         let timeout = values[electionTimeout]
@@ -210,7 +210,7 @@ extension Options {
             return .failure(
                 Problem(
                     message: "--heartbeat-ms \(values[heartbeat]) is too long for --election-timeout-ms \(timeout.argumentText); "
-                        + "give at most half of the lower bound (\(timeout.least / 2))"))
+                        + "use at most half of the lower bound (\(timeout.least / 2))"))
         }
         let members = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)

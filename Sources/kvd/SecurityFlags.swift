@@ -18,27 +18,30 @@ enum SecurityFlags {
 
     private static let certificate = file(
         "tls-cert-file", "The node's certificate and its chain (PEM). SIGHUP reloads certificates, keys and the secret.")
-    private static let key = file("tls-key-file", "The certificate's key (PEM, without a passphrase).")
-    private static let authorities = file("tls-ca-file", "The authorities that sign certificates of nodes and clients (PEM).")
+    private static let key = file("tls-key-file", "The certificate's private key (PEM, without a passphrase).")
+    private static let authorities = file("tls-ca-file", "The CA certificates that verify nodes and clients (PEM).")
     private static let clientTLS = Option<SecurityOptions.Mode>(
         "client-tls", placeholder: "mode",
-        help: "TLS at --listen: off, optional, required (the default with a certificate), or mutual (clients show certificates).")
+        help: "TLS on --listen: off, optional, required (the default with a certificate) or mutual (clients need a certificate).")
     static let plainListen = Option<Address>(
         "plain-listen", placeholder: "host:port", help: "A second address for clients, without TLS.")
     private static let webTLS = Option<SecurityOptions.Mode>(
-        "http-tls", default: .off, placeholder: "mode", help: "TLS at --http: off, optional, required or mutual.")
+        "http-tls", default: .off, placeholder: "mode", help: "TLS on --http: off, optional, required or mutual.")
     private static let peerTLS = Option<PeerMode>(
         "peer-tls", placeholder: "mode",
-        help: "TLS between nodes: off, optional (dials with it, accepts both), or required (the default with a certificate).")
-    private static let peerCertificate = file("peer-cert-file", "Between nodes, instead of --tls-cert-file.")
-    private static let peerKey = file("peer-key-file", "Between nodes, instead of --tls-key-file.")
-    private static let peerAuthorities = file("peer-ca-file", "Between nodes, instead of --tls-ca-file.")
+        help: "TLS between nodes: off, optional (connects with TLS, accepts both) or required (the default with a certificate).")
+    private static let peerCertificate = file("peer-cert-file", "Replaces --tls-cert-file for connections between nodes.")
+    private static let peerKey = file("peer-key-file", "Replaces --tls-key-file for connections between nodes.")
+    private static let peerAuthorities = file("peer-ca-file", "Replaces --tls-ca-file for connections between nodes.")
     private static let secretFile = file(
-        "peer-secret-file", "A secret of all nodes, which proves membership on links without TLS. Further lines are accepted too."
+        "peer-secret-file",
+        "A file with the shared secret that authenticates nodes on links without TLS. Secrets on further lines are also "
+            + "accepted, for rotation."
     )
     private static let secret = Option<PeerMode>(
         "peer-secret-mode", placeholder: "mode",
-        help: "The secret: off, optional (dials with it, accepts links without), or required (the default with a file).")
+        help: "Use of the peer secret: off, optional (connects with it, also accepts links without it) or required (the "
+            + "default with --peer-secret-file).")
 
     static let all: [any Declaration] = [
         certificate, key, authorities, clientTLS, plainListen, webTLS, peerTLS, peerCertificate, peerKey, peerAuthorities,
@@ -52,15 +55,15 @@ enum SecurityFlags {
         }
         let files = TLSFiles(
             certificate: values[ifGiven: certificate], key: values[ifGiven: key], authorities: values[ifGiven: authorities])
-        try require((files.certificate == nil) == (files.key == nil), "--tls-cert-file and --tls-key-file go together")
+        try require((files.certificate == nil) == (files.key == nil), "--tls-cert-file and --tls-key-file must be used together")
         try require(
             (values[ifGiven: peerCertificate] == nil) == (values[ifGiven: peerKey] == nil),
-            "--peer-cert-file and --peer-key-file go together")
+            "--peer-cert-file and --peer-key-file must be used together")
         let peerFiles = TLSFiles(
             certificate: values[ifGiven: peerCertificate] ?? files.certificate, key: values[ifGiven: peerKey] ?? files.key,
             authorities: values[ifGiven: peerAuthorities] ?? files.authorities)
         try require(
-            peerFiles.authorities == nil || peerFiles.certificate != nil, "authorities are of no use without --tls-cert-file")
+            peerFiles.authorities == nil || peerFiles.certificate != nil, "a CA file needs --tls-cert-file")
 
         var options = SecurityOptions(cluster: cluster, node: node)
         options.clientTLS = values[ifGiven: clientTLS] ?? (files.certificate == nil ? .off : .required)
@@ -74,7 +77,8 @@ enum SecurityFlags {
         if options.peerTLS != .off {
             try require(peerFiles.certificate != nil, "--peer-tls \(options.peerTLS) needs --tls-cert-file and --tls-key-file")
             try require(
-                peerFiles.authorities != nil, "TLS between nodes needs --tls-ca-file; for clients alone give --peer-tls off")
+                peerFiles.authorities != nil,
+                "TLS between nodes needs --tls-ca-file; to use TLS only for clients, add --peer-tls off")
             options.peerFiles = peerFiles
         }
         options.peerSecret = values[ifGiven: secret]?.mode ?? (values[ifGiven: secretFile] == nil ? .off : .required)

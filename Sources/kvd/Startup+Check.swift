@@ -13,9 +13,9 @@ extension Startup {
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
             print(
                 "ok: node \(node.id) of \(MemberList(node.members.map(\.id))), clients at \(options.clientAddress), peers at "
-                    + "\(options.peerAddress), \(hasData ? "its data" : "no data yet") in \(options.dataPath)")
+                    + "\(options.peerAddress), \(hasData ? "existing data" : "no data yet") in \(options.dataPath)")
             if node.members.count == 1 {
-                print("note: without peers, and with an empty directory, this node is a cluster of its own")
+                print("note: without --peers, a node with an empty data directory forms a single-node cluster")
             }
             return 0
         } catch let problem as Options.Problem {
@@ -34,15 +34,15 @@ extension Startup {
             || address == "\(options.clientAddress)" && options.clientAddress.port != 0
                 && options.clientAddress != options.peerAddress
         {
-            throw Options.Problem(message: "peers names \(address), which is another node's address or the one for clients")
+            throw Options.Problem(message: "--peers lists \(address) for two nodes, or it is this node's client address")
         }
         for address in addresses {
             if address.port != 0 && addresses.count(where: { $0 == address }) > 1 {
-                throw Options.Problem(message: "\(address) is to be listened on twice: each purpose needs a port of its own")
+                throw Options.Problem(message: "\(address) is configured twice; each listener needs its own port")
             }
             do throws(PosixError) { _ = try BoundSocket.all(of: address) } catch {
                 if !error.isPortInUse { throw error }
-                print("note: \(address) is in use, as it is while this node runs")
+                print("note: \(address) is in use; that is expected if this node is running")
             }
         }
     }

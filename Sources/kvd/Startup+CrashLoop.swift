@@ -19,7 +19,7 @@ extension Startup {
                 .error,
                 "this node crashed or was killed \(loop.crashes) times while applying log entry \(loop.index), "
                     + (loop.command.map { "in the command \($0)" } ?? "outside of its commands")
-                    + ". It tries again now. If it ran out of memory, give it more. If a majority of the nodes crashes there, stop all "
+                    + ". Retrying now. If it ran out of memory, give it more. If a majority of the nodes crashes there, stop all "
                     + "nodes and build a new cluster without this entry: 'kvctl --data NEW recover --to-index \(loop.index.previous) "
                     + "DIRECTORY...' (see the recovery guide)")
         }

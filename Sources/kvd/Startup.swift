@@ -62,7 +62,8 @@ struct Startup {
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         if given.ids.count == 1 && node.raft.configuration.members.count > 1 {
             logger.log(
-                .warning, "give this node --peers: if it ever starts with an empty directory, it would begin a cluster of its own"
+                .warning,
+                "start this node with --peers: without it, an empty data directory would make it form a new single-node cluster"
             )
         }
         let statistics = node.driverStatistics
@@ -84,7 +85,7 @@ struct Startup {
             "kvd \(Version.coracle) serves clients on \(text(clients + plain)), peers on \(text(peers)), "
                 + (web.isEmpty ? "" : "HTTP on \(text(web)), ") + "data in "
                 + "\(directory.path); log writes: \(statistics.diskMode.rawValue), "
-                + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us each when measured"
+                + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us per write at start-up"
         )
         if probe.submissionBlocks && (options.diskMode == .auto || options.diskMode == .async) {
             logger.log(
@@ -101,7 +102,8 @@ struct Startup {
         if open.isEmpty { return }
         logger.log(
             .warning,
-            "whoever reaches \(text(open)) can pose as a node; require TLS (--peer-tls) or a secret (--peer-secret-file)")
+            "the peer port \(text(open)) is unauthenticated, so any host that reaches it can pose as a node; require TLS (--peer-tls) or a secret (--peer-secret-file)"
+        )
     }
 
     /// The members that the node is started with, and those that the cluster began with: the second ones count until the log says something else.
@@ -129,7 +131,7 @@ struct Startup {
         if fitting == options.server.clientsMax { return }
         logger.log(
             .warning,
-            "only \(fitting) clients fit into this process's file descriptors, not \(options.server.clientsMax); raise the hard "
+            "the file descriptor limit allows only \(fitting) clients, not \(options.server.clientsMax); raise the hard "
                 + "limit (ulimit -Hn), or lower --max-clients")
         options.server.clientsMax = fitting
         options.node.limits.clientsMax = fitting
@@ -157,13 +159,15 @@ struct Startup {
             guard case .damaged = error, options.node.members.count >= 3 else { throw error }
             if directory.hasDamagedFiles {
                 logger.log(
-                    .error, "files were damaged here before, and are still in '\(place)': the node does not repair itself twice")
+                    .error,
+                    "damaged files from an earlier repair are still in '\(place)', so the node does not repair itself again; check the disk"
+                )
                 throw error
             }
             logger.log(
                 .error,
-                "\(error); remove '\(place)' when this node votes again, and check its disk. "
-                    + "If the cluster has no majority without it any more, restore a snapshot")
+                "\(error); this node will resync from the cluster. Check its disk, and remove '\(place)' once it votes again. "
+                    + "If the other nodes have no quorum, restore a snapshot")
         }
         try directory.setDamagedFilesAside()
         options.node.damagedFiles = place
@@ -187,11 +191,12 @@ struct Startup {
     private func advice(on error: StorageError) -> String {
         switch error {
         case .damaged where options.node.members.count == 1:
-            "look at it with 'kvctl log inspect \(shellWord(options.dataPath))'. This node is its whole cluster: nobody else has what the directory holds, so "
-                + "keep it as it is, and restore the last snapshot into a new one with 'kvctl snapshot restore'"
+            "examine it with 'kvctl log inspect \(shellWord(options.dataPath))'. This is a single-node cluster, so there is no "
+                + "other copy: keep the directory, and restore the last snapshot into a new one with 'kvctl snapshot restore'"
         case .damaged:
-            "look at it with 'kvctl log inspect \(shellWord(options.dataPath))'. While a majority of the nodes runs without this one, move the directory away "
-                + "and start the node with an empty one: it gets everything from the others. Else keep it: it may have what nobody else has"
+            "examine it with 'kvctl log inspect \(shellWord(options.dataPath))'. If the other nodes have a quorum, move the "
+                + "directory away and start with an empty one; the node then resyncs. Otherwise keep it: it may hold the only copy "
+                + "of some writes"
         case .wrongIdentity: "give this node its own directory with --data"
         case .unsupportedVersion: "start the version that wrote it"
         case .system(_, _, let reason): descriptorAdvice(for: reason) ?? "check the disk and the directory's permissions"
@@ -204,10 +209,10 @@ struct Startup {
             logger.log(.notice, "stopped")
             return code
         case .interrupted:
-            logger.log(.warning, "ended by a second signal; what was acknowledged is on disk")
+            logger.log(.warning, "stopped immediately by a second signal; all acknowledged writes are on disk")
             return Startup.interrupted
         case .shutdownTimedOut:
-            logger.log(.warning, "the orderly stop took too long and was given up; what was acknowledged is on disk")
+            logger.log(.warning, "the graceful shutdown timed out; all acknowledged writes are on disk")
             return Startup.failed
         case .diskFailed(let failure):
             logger.log(.error, failure.description)

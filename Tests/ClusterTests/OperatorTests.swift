@@ -32,10 +32,10 @@ extension ClusterTests {
             try eventually("the node answers", seen: { TemporaryDirectory.tail(log) }) {
                 try cluster.run("-s", "\(cluster.clientPort)", "info", "server").output.contains("config_file:\(path)")
             }
-            #expect(try check().output.contains("its data in"))
+            #expect(try check().output.contains("existing data in"))
             expectFailure(try cluster.run("-s", "\(cluster.clientPort)", "config", "rewrite"), "never writes")
             expectFailure(try check("--id", "2"), "it belongs to node 1")
-            expectFailure(try check("--data", cluster.place.path), "it has files")
+            expectFailure(try check("--data", cluster.place.path), "it is not empty")
             expectFailure(try check("--http", "127.0.0.1:\(cluster.peerPort)"), "twice")
             expectFailure(try check("--config", "/dev/zero"), "limit of 1048576 bytes")
             expectFailure(try check("--config", cluster.data), "Is a directory")

@@ -30,7 +30,7 @@ extension ClusterTests {
                 let owner = try #require(cluster[1].process)
                 expect(
                     try run(["--cluster-id", cluster.clusterID], data: cluster[1].dataPath), exits: 1,
-                    saying: cluster[1].dataPath, "in use by process \(owner.id)", "stop that one", "directory of its own")
+                    saying: cluster[1].dataPath, "in use by process \(owner.id)", "stop that process", "another directory")
                 try cluster.expectHealthy("after a second process")
             }
         }
@@ -84,7 +84,7 @@ extension ClusterTests {
                 #expect(try cluster[3].terminate() == .exited(0))
                 expect(
                     try run(["--cluster-id", cluster.clusterID, "--id", "3"], data: cluster[3].dataPath), exits: 1,
-                    saying: "a cluster of nodes 1, 2 and 3", "started for one of node 3", "--peers")
+                    saying: "a cluster of nodes 1, 2 and 3", "started for a cluster of node 3", "--peers")
                 #expect(try cluster[1].connect().call("SET", "key", "acknowledged") == .ok)
                 try cluster[3].start()
                 try cluster.waitUntilReady()
@@ -140,7 +140,7 @@ extension ClusterTests {
                 (["--id", "zero"], ["--id", "zero"]),
                 (["--id", "0"], ["--id", "1 to"]),
                 (["--cluster-id", "xyz"], ["--cluster-id", "xyz", "32 hexadecimal digits"]),
-                (["--peers", "1=127.0.0.1:7101,1=127.0.0.1:7102"], ["--peers", "no id twice"]),
+                (["--peers", "1=127.0.0.1:7101,1=127.0.0.1:7102"], ["--peers", "distinct ids"]),
                 (["--heartbeat-ms", "400"], ["--heartbeat-ms 400", "too long"]),
                 (["--segment-bytes", "100000"], ["--segment-bytes", "multiple of 4096"]),
                 (["--data"], ["--data"]),

@@ -122,7 +122,7 @@ extension ClusterTests {
             #expect(try (1...3).allSatisfy { try cluster.state($0) == "running" } && tool.ending == nil)
             let log = "\(cluster.data)/node-1.log"
             try eventually("it says so", seen: { TemporaryDirectory.tail(log) }) {
-                TemporaryDirectory.tail(log).contains("SIGHUP: the log goes on in \(log)")
+                TemporaryDirectory.tail(log).contains("SIGHUP: reopened the log file \(log)")
             }
             tool.signal(SIGTERM)
             #expect(try tool.wait() == .exited(0), "\(TemporaryDirectory.tail(output))")

@@ -173,7 +173,7 @@ import Testing
         #expect(refusal(directory, [1, 2, 3]) == "")
         for (ids, words) in [([3], "node 3"), ([1, 3], "nodes 1 and 3"), ([1, 2, 3, 4], "nodes 1, 2, 3 and 4")] {
             let text = refusal(directory, ids.map { UInt32($0) })
-            #expect(text.contains("a cluster of nodes 1, 2 and 3, and was started for one of \(words); name"), "\(text)")
+            #expect(text.contains("nodes 1, 2 and 3, but this node was started for a cluster of \(words); list"), "\(text)")
         }
         let bytes = temporary.bytes("members")
         #expect(bytes.count == 32)
@@ -191,7 +191,9 @@ import Testing
         temporary.put("members", Data(MemberList([NodeID(3)]).encode()))
         let text = refusal(directory, [1, 2, 3])
         #expect(
-            text.contains("a cluster of node 3, and was started for one of nodes 1, 2 and 3; its first start was without --peers")
+            text.contains(
+                "a cluster of node 3, but this node was started for a cluster of nodes 1, 2 and 3; its first start was without --peers"
+            )
         )
         #expect(text.contains("empty directory") && text.contains("snapshot"), "\(text)")
     }
@@ -212,7 +214,7 @@ import Testing
         let error = #expect(throws: PosixError.self) {
             try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
         }
-        #expect(error?.description.contains("no file \"identity\"") == true)
+        #expect(error?.description.contains("identity file \"identity\"") == true)
     }
 
     @Test func theProbeMeasuresAndLeavesNothing() throws {

@@ -38,7 +38,7 @@ import Testing
         let error = #expect(throws: PosixError.listen(address: address.text, code: EADDRINUSE)) { try BoundSocket(address) }
         #expect(
             error?.description
-                == "can't listen on \(address.text): the port is in use; stop the process that has it or choose another port")
+                == "can't listen on \(address.text): the port is in use; stop the process that uses it or choose another port")
     }
 
     private func lookUp(_ addresses: String...) throws -> LookUp {
@@ -142,7 +142,7 @@ import Testing
         logger.log(.info, "room again")
         let count = read(ends[0], &bytes, bytes.count)
         let text = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
-        #expect(text.contains("log lines were dropped, because nobody read them"))
+        #expect(text.contains("log lines were dropped because standard error was not being read"))
         #expect(text.hasSuffix("room again\n"))
     }
 

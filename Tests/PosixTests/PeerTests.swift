@@ -161,7 +161,7 @@ import Testing
     @Test func aNodeWithoutAddressIsNotDialled() throws {
         let here = try Harness()
         dial(here)
-        try here.turn(until: "it fails") { here.handler.events == ["dial failed 2: no address of node 2 is known"] }
+        try here.turn(until: "it fails") { here.handler.events == ["dial failed 2: the address of node 2 is unknown"] }
     }
 
     @Test func thePeerPortHasALimit() throws {

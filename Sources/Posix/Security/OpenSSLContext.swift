@@ -21,7 +21,7 @@
                     throw .openSSL("can't read a certificate (PEM) from \(path)")
                 }
                 if SSL_CTX_check_private_key(context) != 1 {
-                    throw SecurityError("the key in \(files.key ?? "no file") is not that of the certificate in \(path)")
+                    throw SecurityError("the key in \(files.key ?? "no file") does not match the certificate in \(path)")
                 }
             }
             if let path = files.authorities {

@@ -41,7 +41,7 @@
             SSL_set_hostflags(ssl, UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT))
             // To OpenSSL an empty name means any.
             if name.isEmpty || SSL_set1_host(ssl, name) != 1 || coracle_set_server_name(ssl, name) != 1 {
-                throw SecurityError("'\(name)' is no name for a certificate")
+                throw SecurityError("'\(name)' is not a valid certificate name")
             }
         }
 
@@ -102,7 +102,7 @@
             let verdict = SSL_get_verify_result(ssl)
             if case .client(let name) = role, verdict == X509_V_ERR_HOSTNAME_MISMATCH || verdict == X509_V_ERR_IP_ADDRESS_MISMATCH
             {
-                return SecurityError("its certificate is for another name than \(name)")
+                return SecurityError("its certificate is not valid for \(name)")
             }
             if verdict != X509_V_OK {
                 return SecurityError(
@@ -111,11 +111,11 @@
             let code = ERR_peek_error()
             switch ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0 {
             case SSL_R_WRONG_VERSION_NUMBER where !isEstablished: return SecurityError("it does not speak TLS on this port")
-            case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return SecurityError("it has shown no certificate")
-            case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return SecurityError("it refused this side: certificate required")
+            case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return SecurityError("it presented no certificate")
+            case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return SecurityError("it refused the connection: certificate required")
             case let reason where reason >= SSL_AD_REASON_OFFSET && reason < SSL_AD_REASON_OFFSET + 256:
                 let alert = String(cString: SSL_alert_desc_string_long(reason - SSL_AD_REASON_OFFSET))
-                return SecurityError("it refused this side: \(alert)")
+                return SecurityError("it refused the connection: \(alert)")
             default: return .openSSL("TLS failed")
             }
         }

@@ -37,7 +37,7 @@ package struct Credentials {
             if secrets.count > Credentials.secretsMax || secrets.contains(where: { $0.count < Credentials.secretBytesMin }) {
                 throw SecurityError(
                     "\(path) must have 1 to \(Credentials.secretsMax) lines of at least \(Credentials.secretBytesMin) characters; "
-                        + "make one with 'head -c 32 /dev/urandom | base64'")
+                        + "generate one with 'head -c 32 /dev/urandom | base64'")
             }
         }
     }
@@ -70,6 +70,6 @@ package struct Credentials {
                 back.removeAll()
             }
             return nil
-        } catch { return "fails in a handshake of this node with itself (\(error))" }
+        } catch { return "fails a test handshake against this node's own CA (\(error))" }
     }
 }

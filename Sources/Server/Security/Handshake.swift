@@ -56,7 +56,7 @@ final class Handshake {
         if phase == .tls && session?.isEstablished == true { phase = purpose == Purpose.peers ? .admission : .done }
         if phase == .admission { try admit(options, credentials) }
         if !isDone && input.passed > options.handshakeBytesMax {
-            throw SecurityError("its handshake is over the limit of \(options.handshakeBytesMax) bytes")
+            throw SecurityError("its handshake exceeds the limit of \(options.handshakeBytesMax) bytes")
         }
     }
 
@@ -111,7 +111,7 @@ final class Handshake {
         }
         do throws(PeerAdmission.Failure) { try admission?.receive(plaintext, output: frames) } catch {
             switch error {
-            case .refused(let reason): throw SecurityError("it refused this side: \(reason)")
+            case .refused(let reason): throw SecurityError("it refused the connection: \(reason)")
             case .objection(let reason):
                 PeerAdmission.refuse(reason, to: frames)
                 try say(frames)

@@ -36,7 +36,7 @@ extension SecureBackend {
             return
         }
         close(oldest.socket)
-        note(oldest, "the limit of \(options.peerHandshakesMax) handshakes at a time is reached")
+        note(oldest, "the limit of \(options.peerHandshakesMax) concurrent handshakes is reached")
     }
 
     /// Something has come: goes on at once, or when a turn has time for it. Nodes do not wait behind clients.
@@ -145,7 +145,7 @@ extension SecureBackend {
         statistics.handshakeFailures += 1
         if !failureLog.admits("\(handshake.host) \(reason)", on: handshake.purpose, now: SystemClock.instant()) { return }
         let who = handshake.purpose == Purpose.peers ? "peer" : handshake.purpose == Purpose.web ? "HTTP client" : "client"
-        logger.log(.warning, "no connection with the \(who) at \(handshake.address.text): \(reason)")
+        logger.log(.warning, "handshake with the \(who) at \(handshake.address.text) failed: \(reason)")
     }
 }
 

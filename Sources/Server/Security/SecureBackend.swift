@@ -60,7 +60,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         logger.log(
             .notice,
             "TLS for clients: \(options.clientTLS), for HTTP: \(options.webTLS), between nodes: \(options.peerTLS); "
-                + "the nodes' secret: \(options.peerSecret)\(expiryText)")
+                + "peer secret: \(options.peerSecret)\(expiryText)")
         for flaw in credentials.flaws { logger.log(.warning, flaw) }
     }
 
@@ -73,8 +73,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             if let flaw = fresh.flaws.first { throw SecurityError(flaw) }
             credentials = fresh
             statistics.certificateExpiry = fresh.expiry
-            logger.log(.notice, "SIGHUP: certificates and secrets are reloaded\(expiryText)")
-        } catch { logger.log(.error, "SIGHUP: certificates and secrets stay as they were: \(error)") }
+            logger.log(.notice, "SIGHUP: reloaded certificates and secrets\(expiryText)")
+        } catch { logger.log(.error, "SIGHUP: reload failed, keeping the old certificates and secrets: \(error)") }
     }
 
     func stream(of socket: SocketID) -> TLSStream? {
@@ -225,7 +225,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         do throws(SecurityError) {
             try stream.session.receive(bytes, into: plaintext)
             // TLS answers some messages by itself.
-            if stream.output.count > 256 << 10 { throw SecurityError("it does not read what TLS answers") }
+            if stream.output.count > 256 << 10 { throw SecurityError("it is not reading TLS protocol messages") }
         } catch {
             abort(socket)
             return sink.ended(socket, reason: error.description)
