@@ -3,12 +3,12 @@ import CLinux
 import Glibc
 import Storage
 
-/// Writes blocks with the kernel's own asynchronous I/O (io_submit(2)): the loop goes on while the disk works, without a
-/// thread to wake. For direct writes only: a buffered one would be done before the submission returns.
+/// Writes blocks with Linux AIO (io_submit(2)): the event loop continues while the disk works, and no thread has to be woken. For
+/// direct I/O only, because a buffered write completes before the submission returns.
 ///
-/// One write at a time: the log gathers what comes meanwhile into the next.
+/// One write is in flight at a time; the log batches what arrives meanwhile into the next.
 final class AsyncWriter {
-    /// A write that the kernel has.
+    /// A write in flight.
     struct UnderWay {
         var number: UInt64
         var name: FileName
@@ -22,19 +22,19 @@ final class AsyncWriter {
     private let notifier: Int32
     private(set) var underWay: UnderWay?
 
-    /// - Parameter notifier: an eventfd that gets one added when a write has ended.
-    /// - Returns: nil where the kernel has no such thing, or a container's filter forbids it.
+    /// - Parameter notifier: an eventfd that is incremented when a write completes.
+    /// - Returns: nil if the kernel lacks AIO or a seccomp filter forbids it.
     init?(notifier: Int32) {
         self.notifier = notifier
         if coracle_aio_setup(4, &context) != 0 { return nil }
     }
 
     deinit {
-        // The kernel waits for what is under way before it lets go of the memory.
+        // This waits for the write in flight, so its memory can be freed afterwards.
         _ = coracle_aio_destroy(context)
     }
 
-    /// Begins a write. False when the kernel can't take it now: the caller writes in another way.
+    /// Submits a write. False if the kernel can't accept it now; the caller then writes another way.
     func begin(_ write: UnderWay, descriptor: Int32) -> Bool {
         check(underWay == nil, "one write at a time")
         let bytes = write.block.buffer.view
@@ -44,7 +44,7 @@ final class AsyncWriter {
         return true
     }
 
-    /// The write that has ended, with what the kernel says of it: bytes written, or a negative error number.
+    /// The completed write and its result: the bytes written, or a negative error number.
     func takeFinished(waits: Bool = false) -> (write: UnderWay, result: Int)? {
         guard let write = underWay else { return nil }
         if !waits && coracle_aio_has_ended(context) == 0 { return nil }

@@ -3,10 +3,10 @@ import CLinux
 import Glibc
 import Storage
 
-/// Writes blocks into existing files, durable when the call returns: one `pwrite` on a descriptor opened with O_DSYNC, past
-/// the page cache (O_DIRECT) where the file system allows it.
+/// Writes blocks durably into existing files: one `pwrite` on a descriptor opened with O_DSYNC, and with O_DIRECT if the file
+/// system supports it.
 ///
-/// One thread uses it at a time; `DiskQueue` sees to that when it hands over.
+/// Used by one thread at a time, which `DiskQueue` ensures.
 package final class BlockWriter: @unchecked Sendable {
     private struct OpenFile {
         var name: FileName
@@ -14,14 +14,13 @@ package final class BlockWriter: @unchecked Sendable {
         var isDirect: Bool
     }
 
-    /// Whether new files are opened for direct writing. Falls to false when the file system refuses.
+    /// Whether new files are opened with O_DIRECT. Becomes false if the file system refuses.
     package private(set) var isDirect: Bool
     private let steps: FileSteps
     /// The last files written to, newest last.
     private var openFiles: [OpenFile] = []
     private static let openFilesMax = 4
 
-    /// A writer with no file open.
     package init(steps: FileSteps, isDirect: Bool) {
         self.steps = steps
         self.isDirect = isDirect
@@ -39,7 +38,7 @@ package final class BlockWriter: @unchecked Sendable {
             let count = pwrite(file.descriptor, bytes.start + done, bytes.count - done, off_t(offset + done))
             if count > 0 {
                 done += count
-                // What is left of a short write need not be aligned any more.
+                // The rest of a short write may no longer be aligned.
                 if done % LogOptions.blockBytes != 0 { refuseDirect() }
                 continue
             }
@@ -53,13 +52,13 @@ package final class BlockWriter: @unchecked Sendable {
         }
     }
 
-    /// The open file of that name, for a write that someone else carries out; nil when it does not take direct writes.
+    /// The file's descriptor, for an asynchronous write; nil if the file does not support direct I/O.
     func descriptorForDirectWrites(_ name: FileName) throws(DiskFailure) -> Int32? {
         let file = try open(name)
         return file.isDirect ? file.descriptor : nil
     }
 
-    /// Forgets open files of that name: it means another file from now on.
+    /// Closes cached descriptors for a name that now refers to another file.
     package func forget(_ name: FileName) {
         openFiles.removeAll { file in
             if file.name != name { return false }
@@ -90,7 +89,7 @@ package final class BlockWriter: @unchecked Sendable {
         return file
     }
 
-    /// Goes on through the page cache, synced as before.
+    /// Falls back to buffered writes, which are still synchronous.
     private func refuseDirect() {
         isDirect = false
         for file in openFiles { Glibc.close(file.descriptor) }

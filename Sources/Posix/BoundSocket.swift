@@ -2,17 +2,17 @@ import Base
 import CLinux
 import Glibc
 
-/// TCP sockets as the server makes them.
+/// Creates the server's TCP sockets.
 package enum StreamSocket {
-    /// A non-blocking socket with the options of `prepare`; negative, with errno, when there is none.
+    /// A non-blocking socket with the options of `prepare`. On failure the result is negative and errno is set.
     package static func make(family: Int32) -> Int32 {
         let descriptor = socket(family, coracle_sock_stream() | coracle_socket_flags(), 0)
         if descriptor >= 0 { prepare(descriptor) }
         return descriptor
     }
 
-    /// No delay for small writes (whole turns are sent), and keepalive, so that a machine that vanished is noticed: probed
-    /// after 300 s of silence, as Redis's `tcp-keepalive`, three times at 100 s.
+    /// Sets TCP_NODELAY, because output is already batched per turn, and keepalive, to detect dead hosts. The first probe follows
+    /// 300 s of silence, as with Redis's `tcp-keepalive`; three are sent, 100 s apart.
     private static func prepare(_ descriptor: Int32) {
         let tcp = coracle_ipproto_tcp()
         setOption(descriptor, tcp, TCP_NODELAY, 1)
@@ -22,29 +22,29 @@ package enum StreamSocket {
         setOption(descriptor, tcp, TCP_KEEPCNT, 3)
     }
 
-    /// Sets an option; all of ours only improve a connection, so one that is refused is done without.
+    /// Sets a socket option. Failures are ignored, because none of the options is essential.
     static func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ value: Int32) {
         var value = value
         _ = setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
     }
 }
 
-/// A socket that has its address and does not listen yet. Bound before recovery, so that a port in use is found at once;
-/// listened on after it, so that nobody waits for a node that can't answer.
+/// A socket that is bound but not yet listening. It is bound before recovery, so that a port conflict is found immediately, and
+/// listens after it, so that clients don't wait for a node that can't answer.
 package final class BoundSocket {
-    /// The address with the port that was bound (for port 0).
+    /// The bound address, with the actual port if port 0 was requested.
     package let address: SocketAddress
     private var descriptor: Int32
 
-    /// Binds.
+    /// Binds a new socket to `address`.
     ///
     /// - Throws: `listen`.
     package init(_ address: SocketAddress) throws(PosixError) {
-        // What is accepted takes a listener's options over (Linux copies the socket).
+        // On Linux, accepted sockets inherit the listener's options.
         let descriptor = StreamSocket.make(family: address.family)
         if descriptor < 0 { throw .listen(address: address.text, code: coracle_errno()) }
         StreamSocket.setOption(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
-        // An IPv6 listener is for IPv6 alone, whatever the machine's default is.
+        // An IPv6 listener accepts only IPv6, whatever the system's default is.
         if address.family == AF_INET6 { StreamSocket.setOption(descriptor, coracle_ipproto_ipv6(), IPV6_V6ONLY, 1) }
         if address.withRaw({ Glibc.bind(descriptor, $0, $1) }) != 0 {
             let code = coracle_errno()
@@ -55,10 +55,12 @@ package final class BoundSocket {
         self.address = SocketAddress.local(of: descriptor)
     }
 
-    /// Binds all addresses of a name that this machine has, to the same port.
+    /// Binds all local addresses of a host name to the same port.
     ///
-    /// - Returns: the sockets, one at least, and why other addresses were passed over: the machine does not have them, or not their kind.
-    /// - Throws: `address`; `listen` when there is none, or when one can't be had: half of the clients would find somebody else there.
+    /// - Returns: at least one socket, and the errors of addresses that were skipped because this machine lacks them or their
+    ///   family.
+    /// - Throws: `address`; `listen` if no address is local, or if one can't be bound, because some clients would then reach
+    ///   another process.
     package static func all(
         of name: HostAndPort, lookUp: LookUp = { (name) throws(PosixError) in try SocketAddress.all(of: name) }
     ) throws(PosixError) -> (sockets: [BoundSocket], passedOver: [PosixError]) {
@@ -68,14 +70,14 @@ package final class BoundSocket {
             do throws(PosixError) {
                 return try bind(addresses)
             } catch {
-                // The port that the kernel chose for the first may be taken for the second.
+                // The port that the kernel chose for the first address may be in use on the second.
                 attempts += 1
                 guard name.port == 0, case .listen(_, EADDRINUSE) = error, attempts < 20 else { throw error }
             }
         }
     }
 
-    /// Whether an address can't be had because the machine has none such: IPv6 may be off, or not built in.
+    /// Whether the error means that this machine lacks the address, for example because IPv6 is disabled.
     package static func isAbsence(_ code: Int32) -> Bool {
         [EADDRNOTAVAIL, EAFNOSUPPORT, EPFNOSUPPORT, EPROTONOSUPPORT, ESOCKTNOSUPPORT].contains(code)
     }
@@ -100,12 +102,12 @@ package final class BoundSocket {
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
-    /// Finds out whether the address can be listened on, and gives it up again.
+    /// Checks that listening works, then closes the socket.
     ///
     /// - Throws: `listen`.
     package func tryListening() throws(PosixError) { close(try listen(backlog: 1)) }
 
-    /// Listens and hands the descriptor over.
+    /// Starts listening and transfers the descriptor to the caller.
     ///
     /// - Throws: `listen`.
     package func listen(backlog: Int32) throws(PosixError) -> Int32 {

@@ -2,24 +2,24 @@ import Base
 import CLinux
 import Glibc
 
-/// A TCP connection for programs that ask a server and wait for it: nothing in it blocks but `wait`, `connect` and `beginTLS`, which have a deadline.
+/// A client-side TCP connection. Only `wait`, `connect` and `beginTLS` block, and each has a deadline.
 package final class ClientStream {
-    /// For `epoll`, where one thread has many.
+    /// Exposed so that one thread can poll many connections.
     package let descriptor: Int32
-    /// With TLS: the stream, and room for what the socket brings.
+    /// With TLS: the stream and a buffer for encrypted input.
     private var tls: (stream: TLSStream, input: ByteBuffer)?
 
-    /// What became of the bytes.
+    /// The result of a send or receive.
     package enum Progress: Equatable, Sendable {
-        /// All were sent; or some were received.
+        /// All bytes were sent, or some were received.
         case done
-        /// No more for now: `wait`, then try again.
+        /// Call `wait`, then try again.
         case wouldBlock
-        /// The other side has ended the connection; with it, when it had not read all.
+        /// The remote end closed the connection. `hadUnread` is true if it had not read everything.
         case closed(hadUnread: Bool)
-        /// The connection is lost: an error number.
+        /// The connection failed with this error number.
         case failed(Int32)
-        /// TLS has ended it, and why.
+        /// TLS failed for this reason.
         case refused(String)
     }
 
@@ -33,9 +33,9 @@ package final class ClientStream {
         close(descriptor)
     }
 
-    /// Connects to the first address that answers. All are tried in order; each has its share of the time that is left.
+    /// Connects to the first address that accepts. Addresses are tried in order, each with a share of the remaining time.
     ///
-    /// - Throws: `connect`, with what each answered.
+    /// - Throws: `connect`, with the error of each address.
     package static func connect(to addresses: [SocketAddress], deadline: Instant) throws(PosixError) -> ClientStream {
         check(!addresses.isEmpty, "there is somebody to connect to")
         var refusals: [PosixError.Refusal] = []
@@ -70,9 +70,9 @@ package final class ClientStream {
         return code == 0 ? .success(stream) : .failure(ErrorNumber(number: code))
     }
 
-    /// Makes the handshake of TLS; all that follows is encrypted. What the server sends right behind it goes to `input`.
+    /// Performs the TLS handshake. Bytes that the server sends right after it are appended to `input`.
     ///
-    /// - Parameter serverName: what the server's certificate has to name.
+    /// - Parameter serverName: the name that the server's certificate must match.
     package func beginTLS(_ context: any TLSContext, serverName: String, input: ByteBuffer, deadline: Instant)
         throws(SecurityError)
     {
@@ -91,7 +91,7 @@ package final class ClientStream {
         }
     }
 
-    /// Sends what is in `output`, and takes out what was sent. After `wouldBlock` the next call is for the same buffer.
+    /// Sends from `output` and consumes what was sent. After `wouldBlock` the next call must pass the same buffer.
     package func send(_ output: ByteBuffer) -> Progress {
         guard let stream = tls?.stream else { return sendRaw(output) }
         while !output.isEmpty {
@@ -117,14 +117,14 @@ package final class ClientStream {
         return .done
     }
 
-    /// Receives what has come, up to `count` bytes, into `input`. Half a record of TLS is `done` and adds nothing.
+    /// Receives up to `count` bytes into `input`. A partial TLS record returns `done` and adds nothing.
     package func receive(_ count: Int, into input: ByteBuffer) -> Progress {
         guard let (stream, raw) = tls else { return receiveRaw(count, into: input) }
         if stream.session.hasInputEnded { return .closed(hadUnread: false) }
         let progress = receiveRaw(count, into: raw)
         defer { raw.consume(raw.count) }
         do throws(SecurityError) { try stream.session.receive(raw.view, into: input) } catch {
-            // The alert, for the server's log.
+            // Sends the TLS alert, so that the server can log the reason.
             _ = sendRaw(stream.output)
             return .refused(error.description)
         }
@@ -147,9 +147,9 @@ package final class ClientStream {
         }
     }
 
-    /// Waits until there is something to receive, or room to send.
+    /// Waits until the socket is readable, or writable with `forRoom`.
     ///
-    /// - Returns: false when the deadline came first, or a signal.
+    /// - Returns: false on a timeout or a signal.
     package func wait(forRoom: Bool, until deadline: Instant) -> Bool {
         var poller = pollfd(fd: descriptor, events: Int16(forRoom ? POLLOUT : POLLIN), revents: 0)
         return poll(&poller, 1, SystemClock.milliseconds(until: deadline)) > 0

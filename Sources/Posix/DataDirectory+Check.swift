@@ -4,12 +4,12 @@ import Glibc
 import Storage
 
 extension DataDirectory {
-    /// Checks, without a lock or a change, that this user could start this node with the directory.
+    /// Checks that this user could start this node with the directory. Takes no lock and changes nothing.
     ///
-    /// - Returns: whether the node has been there before.
+    /// - Returns: whether the directory already belongs to the node.
     /// - Throws: `directory`, `identity`.
     package static func inspect(path: String, clusterID: ClusterID, nodeID: NodeID) throws(PosixError) -> Bool {
-        // A missing directory would be made in the nearest one above it.
+        // A missing directory would be created in its nearest existing ancestor.
         var nearest = path
         while access(nearest, W_OK | X_OK) != 0 {
             let code = coracle_errno()
@@ -35,6 +35,6 @@ extension DataDirectory {
 }
 
 extension PosixError {
-    /// Whether somebody listens at the address already.
+    /// Whether another socket already listens on the address.
     package var isPortInUse: Bool { if case .listen(_, EADDRINUSE) = self { true } else { false } }
 }

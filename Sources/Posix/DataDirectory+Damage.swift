@@ -2,17 +2,17 @@ import CLinux
 import Glibc
 import Storage
 
-/// Files that a node can't start from are set aside, never removed: they may hold what nobody else has.
+/// Damaged files are moved aside and never removed, because they may hold the only copy of some data.
 extension DataDirectory {
-    /// Where they are kept. There is one such place: a disk that damages files again needs an operator.
+    /// The subdirectory for them. There is only one: a disk that damages files a second time needs an operator.
     package static let damagedName = "damaged"
-    /// Its name until all files are in it.
+    /// Its name until all files have been moved.
     private static let movingName = "damaged.moving"
 
-    /// Whether files were set aside, and nobody has removed them since.
+    /// Whether files were moved aside and the operator has not removed them.
     package var hasDamagedFiles: Bool { has(DataDirectory.damagedName) }
 
-    /// Moves the log, state files and parts of snapshots aside. What says whose directory it is stays.
+    /// Moves the log, state files and snapshot parts aside. The identity files stay.
     package func setDamagedFilesAside() throws(StorageError) {
         endRecovery()
         if mkdirat(descriptor, DataDirectory.movingName, 0o700) != 0 {
@@ -21,7 +21,7 @@ extension DataDirectory {
         try finishSettingAside()
     }
 
-    /// Completes a move that has begun, also in an earlier run: half of the files would look like a node that forgot nothing.
+    /// Completes a move, also one that a crash interrupted. With only some of its files, the node would not notice its data loss.
     package func finishSettingAside() throws(StorageError) {
         let moving = DataDirectory.movingName
         guard has(moving) else { return }
@@ -33,7 +33,7 @@ extension DataDirectory {
                     throw steps.failure(name, "move")
                 }
             }
-            // With it `kvctl log inspect` reads them. Not every file system has links.
+            // `kvctl log inspect` needs the identity file. Best effort: not every file system supports hard links.
             _ = linkat(descriptor, NodeIdentity.fileName.text, descriptor, "\(moving)/\(NodeIdentity.fileName.text)", 0)
             try Directories.sync("\(path)/\(moving)")
             try steps.syncDirectory(FileName(moving), operation: "move")

@@ -1,11 +1,11 @@
 import Base
 import Storage
 
-/// Whose directory it is.
+/// The cluster and node that a directory belongs to.
 extension DataDirectory {
-    /// Reads the identity, or writes one when the directory is new, and checks that it is of this cluster and node.
+    /// Reads the identity, or writes it if the directory is new, and checks that it matches this cluster and node.
     ///
-    /// - Throws: `identity` when it is another one's, damaged, or missing although there is data.
+    /// - Throws: `identity` if it does not match, is damaged, or is missing although there is data.
     package func identity(clusterID: ClusterID, nodeID: NodeID) throws(PosixError) -> NodeIdentity {
         do throws(StorageError) {
             guard try DataDirectory.hasIdentity(among: try list(), path: path) else {
@@ -19,7 +19,7 @@ extension DataDirectory {
         }
     }
 
-    /// False for an empty directory; any other one must have an identity.
+    /// False for an empty directory. Any other directory must have an identity.
     static func hasIdentity(among names: [FileName], path: String) throws(StorageError) -> Bool {
         if names.contains(NodeIdentity.fileName) { return true }
         if !names.isEmpty {
@@ -46,7 +46,7 @@ extension DataDirectory {
         }
     }
 
-    /// Reads the identity of a directory, whosever it is.
+    /// Reads the identity without checking whose it is.
     package func readIdentity() throws(StorageError) -> NodeIdentity {
         let buffer = ByteBuffer(capacity: 4096)
         try read(NodeIdentity.fileName, offset: 0, count: 4096, into: buffer)
@@ -68,10 +68,10 @@ extension DataDirectory {
         }
     }
 
-    /// The nodes that the cluster began with, as far as this directory knows: those of its first start, which is noted here.
+    /// The cluster's initial members, as recorded at this directory's first start. Records `members` if this is the first start.
     ///
-    /// - Parameter members: those that the node is started with now.
-    /// - Throws: `identity` when the note is damaged.
+    /// - Parameter members: the members on the current command line.
+    /// - Throws: `identity` if the file is damaged.
     package func firstMembers(_ members: MemberList) throws(PosixError) -> MemberList {
         do throws(StorageError) {
             guard try list().contains(MemberList.fileName) else {
@@ -86,13 +86,13 @@ extension DataDirectory {
         }
     }
 
-    /// Checks that the node is started as a member of the cluster that the directory is of. To be asked while its members never changed: later the
-    /// log knows them. Before the node speaks.
+    /// Checks that the command line lists the same members as at the first start. This applies only until the membership first
+    /// changes; after that the log is authoritative. Call it before the node sends anything.
     ///
     /// - Parameters:
-    ///   - members: those that it is started with.
-    ///   - found: those of its first start.
-    /// - Throws: `identity` when it is of other nodes.
+    ///   - members: the members on the current command line.
+    ///   - found: the members at the first start.
+    /// - Throws: `identity` if they differ.
     package func requireMembers(_ members: MemberList, found: MemberList, of id: NodeID) throws(PosixError) {
         do throws(StorageError) {
             if found == members { return }

@@ -3,17 +3,17 @@ import CLinux
 import Glibc
 import Storage
 
-/// A node's data directory: opened, locked against a second process, and readable for recovery.
+/// A node's data directory: open, locked against a second process, and readable for recovery.
 package final class DataDirectory: RecoverySource {
     package let path: String
     let descriptor: Int32
-    /// Durable steps on its files, for any thread.
+    /// Durable file operations, usable from any thread.
     package let steps: FileSteps
     private let lock: Int32
     private let reader: DirectoryReader
 
-    /// Opens the directory, makes it (and those above it) when it is missing, takes its lock and removes files that an
-    /// earlier run did not finish.
+    /// Creates the directory and its ancestors if necessary, opens and locks it, and removes unfinished files left by an earlier
+    /// process.
     ///
     /// - Throws: `directory`, `directoryInUse`.
     package init(path: String) throws(PosixError) {
@@ -35,24 +35,24 @@ package final class DataDirectory: RecoverySource {
         try removeUnfinished()
     }
 
-    /// Whether it has no name any more.
+    /// Whether the directory has been deleted.
     var isRemoved: Bool {
         var status = stat()
         return fstat(descriptor, &status) == 0 && status.st_nlink == 0
     }
 
-    /// Bytes that may still be written here, and which file system that is, over all machines. Nil where the system doesn't say.
+    /// The free bytes, and an id of the file system that is unique across machines. Nil if the system does not report them.
     var room: (free: UInt64, fileSystem: UInt64)? {
         var (figures, status) = (statvfs(), stat())
         if fstatvfs(descriptor, &figures) != 0 || fstat(descriptor, &status) != 0 { return nil }
         let device = status.st_dev
-        // What is kept for the next state file is given up where the log needs it.
+        // The spare state file counts as free, because it is deleted when the log needs the space.
         let isSpared = fstatat(descriptor, GrowingFiles.spare.text, &status, 0) == 0
         let spared = isSpared ? UInt64(max(status.st_size, 0)) : 0
         return (UInt64(figures.f_bavail) * UInt64(figures.f_frsize) + spared, DataDirectory.machine ^ UInt64(device))
     }
 
-    /// A number for this run of the machine.
+    /// Identifies the current boot of this machine.
     private static let machine: UInt64 = {
         let file = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
         if file < 0 { return 1 }
@@ -87,8 +87,8 @@ package final class DataDirectory: RecoverySource {
         return file
     }
 
-    /// The process that holds the lock, as the kernel has it; nil when that is not to be seen from here. (What the file says may be the number
-    /// of the one before, or one of another container, and the operator is told to stop that process.)
+    /// The process that holds the lock, according to the kernel; nil if it is not visible from here. The pid in the lock file may
+    /// be stale or from another container, and the operator is told to stop this process.
     private static func owner(of lock: Int32) -> Int32? {
         var status = stat()
         let locks = open("/proc/locks", O_RDONLY | O_CLOEXEC)
@@ -111,7 +111,7 @@ package final class DataDirectory: RecoverySource {
         func hexadecimal(_ number: UInt) -> String { (number < 16 ? "0" : "") + String(number, radix: 16) }
         let device = status.st_dev
         let place = "\(hexadecimal(device >> 8 & 0xFFF)):\(hexadecimal(device & 0xFF | device >> 12 & 0xFFF00)):\(status.st_ino)"
-        // Some file systems give their files other devices than the kernel has for them.
+        // On some file systems, stat reports a different device than /proc/locks does.
         let found = holders.first { $0.1 == place } ?? (holders.count == 1 ? holders[0] : nil)
         return found.flatMap { $0.0 > 0 ? $0.0 : nil }
     }
@@ -124,13 +124,13 @@ package final class DataDirectory: RecoverySource {
         }
     }
 
-    /// Makes durable what recovery is going to read, and the names of the files. It may be in the page cache alone: of a run that was ended
-    /// while it wrote, or copied here a moment ago. Whatever a node says from now on rests on it.
+    /// Syncs the files that recovery will read, and their names. They may exist only in the page cache, after a crash during a
+    /// write or after a recent copy, and everything that the node acknowledges from now on depends on them.
     ///
-    /// (A sync that failed before may have left pages that look clean and are not on the disk. Only the last write of a log can be one of
-    /// those; recovery has it written again.)
+    /// An earlier failed fsync may have left pages that look clean but are not on disk. Only the log's last write can be
+    /// affected, and recovery rewrites it.
     ///
-    /// - Parameter progress: gets the bytes that are synced, and all of them.
+    /// - Parameter progress: receives the bytes synced so far and the total.
     package func sync(progress: (Int, Int) -> Void) throws(StorageError) {
         do throws(DiskFailure) {
             let files = try reader.names().map { (name: $0, bytes: steps.size(of: $0) ?? 0) }

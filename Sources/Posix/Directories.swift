@@ -1,19 +1,18 @@
 import CLinux
 import Glibc
 
-/// Directories by their paths: made so that a power cut does not take them away, and listed to their end.
+/// Directory operations by path: durable creation and complete listing.
 package enum Directories {
-    /// Something in a directory.
     package struct Entry: Equatable, Sendable {
         package var name: String
         /// A regular file.
         package var isFile: Bool
     }
 
-    /// Makes a directory and those above it, as far as they are missing. When it returns, all their names are durable.
+    /// Creates a directory and any missing ancestors. All their names are durable when it returns.
     package static func make(_ path: String) throws(DiskFailure) { try make(path, sync: syncIfReadable) }
 
-    /// - Parameter sync: makes the names in a directory durable.
+    /// - Parameter sync: syncs a directory.
     static func make(_ path: String, sync: (String) throws(DiskFailure) -> Void) throws(DiskFailure) {
         if path.isEmpty || path.utf8.contains(0) { throw DiskFailure(file: "\"\(path)\"", operation: "make", code: EINVAL) }
         var above: [String] = []
@@ -23,15 +22,15 @@ package enum Directories {
             let prefix = String(path[..<slash])
             above.append(position == path.startIndex ? (prefix.hasPrefix("/") ? "/" : ".") : String(path[..<position]))
             if mkdir(prefix, 0o755) != 0 {
-                // Read-only places above may refuse although what is asked for is there.
+                // mkdir can fail on a read-only ancestor even though the directory exists.
                 let code = coracle_errno()
                 var status = stat()
                 if stat(prefix, &status) != 0 { throw DiskFailure(file: path, operation: "make", code: code) }
             }
             position = slash
         }
-        // Nothing is put into a directory before its name is durable. So in one that holds something it is; an empty one may have been
-        // made just now, or by somebody who was ended before the syncs.
+        // Nothing is put into a directory before its name is durable, so a non-empty one needs no sync. An empty one may have
+        // been created just now, or by a process that crashed before syncing.
         if try entries(path).isEmpty { for directory in above { try sync(directory) } }
     }
 
@@ -43,36 +42,35 @@ package enum Directories {
         if fsync(descriptor) != 0 { throw DiskFailure(file: path, operation: "sync", code: coracle_errno()) }
     }
 
-    /// A directory that we may pass through and not read, or one of a file system that has no syncs of directories, is somebody else's
-    /// care: it was there before.
+    /// Skips directories that are not readable or whose file system can't sync directories. They existed before this process.
     private static func syncIfReadable(_ path: String) throws(DiskFailure) {
         do throws(DiskFailure) { try sync(path) } catch {
             if ![EACCES, EPERM, EROFS, EINVAL].contains(error.code) { throw error }
         }
     }
 
-    /// Makes the name of a file or directory durable, as far as that is ours to do.
+    /// Makes the name of a file or directory durable, if its parent can be synced.
     package static func syncName(of path: String) throws(DiskFailure) { try syncIfReadable(parent(of: path)) }
 
-    /// The directory in which a path has its last name.
+    /// The parent directory of a path.
     static func parent(of path: String) -> String {
         let trimmed = path.dropLast(path.reversed().prefix { $0 == "/" }.count)
         guard let slash = trimmed.lastIndex(of: "/") else { return trimmed.isEmpty ? "/" : "." }
         return slash == trimmed.startIndex ? "/" : String(trimmed[..<slash])
     }
 
-    /// What is in a directory, without "." and "..", in any order.
+    /// The entries of a directory, without "." and "..", in any order.
     ///
-    /// - Throws: also when it can't be read to its end: what is not seen is not taken for absent.
+    /// - Throws: also if the listing is incomplete, so that an unread file is never taken as missing.
     package static func entries(_ path: String) throws(DiskFailure) -> [Entry] {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw DiskFailure(file: path, operation: "read", code: coracle_errno()) }
         return try entries(takingOver: descriptor, path)
     }
 
-    /// The same of a directory that is open and stays so.
+    /// The entries of an open directory, which stays open.
     package static func entries(of directory: Int32, path: String) throws(DiskFailure) -> [Entry] {
-        // A descriptor of its own: reading a directory moves the descriptor's position.
+        // A separate descriptor, because reading a directory moves the descriptor's position.
         let descriptor = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw DiskFailure(file: path, operation: "read", code: coracle_errno()) }
         return try entries(takingOver: descriptor, path)
@@ -87,7 +85,7 @@ package enum Directories {
         defer { closedir(stream) }
         var entries: [Entry] = []
         while true {
-            // The end and an error look alike but for this.
+            // Only errno distinguishes an error from the end of the directory.
             errno = 0
             guard let entry = readdir(stream) else {
                 let code = coracle_errno()
@@ -102,7 +100,7 @@ package enum Directories {
         }
     }
 
-    /// Some file systems don't say in the directory what a name stands for.
+    /// Some file systems don't report the file type in directory entries.
     private static func isFile(_ type: UInt8, _ name: String, _ directory: Int32) -> Bool {
         if type != UInt8(DT_UNKNOWN) { return type == UInt8(DT_REG) }
         var status = stat()

@@ -3,23 +3,23 @@ import CLinux
 import Glibc
 import Storage
 
-/// Reads the files of a data directory, each from front to back. Changes nothing.
+/// Reads the files of a data directory sequentially. Changes nothing.
 package final class DirectoryReader: RecoverySource {
-    /// Stands in every data directory, for whoever has it; recovery does not see it.
+    /// The lock file of a data directory. It is hidden from recovery.
     package static let lockName = "lock"
-    /// Notes the entry that the node is applying; recovery does not see it either.
+    /// The file that records which entry the node is applying. It is also hidden from recovery.
     static let applyMarkerName: String = "applying"
     /// How far ahead of the reads the kernel is asked to read, in bytes.
     private static let readAheadBytes = 8 << 20
 
-    /// Borrowed: whoever made this closes it.
+    /// Borrowed; the caller closes it.
     private let directory: Int32
     private let path: String
     private let steps: FileSteps
     /// The file read last.
     private var file: (name: FileName, descriptor: Int32)?
 
-    /// - Parameter path: the directory's, for messages.
+    /// - Parameter path: the directory's path, for messages.
     package init(directory: Int32, path: String) {
         self.directory = directory
         self.path = path
@@ -57,7 +57,7 @@ package final class DirectoryReader: RecoverySource {
         do throws(DiskFailure) {
             let descriptor = try open(name)
             try steps.read(descriptor, name, offset: offset, count: count, into: buffer)
-            // The disk reads on while what is here is checked.
+            // Read ahead while the caller verifies these bytes.
             _ = posix_fadvise(
                 descriptor, off_t(offset + count), off_t(DirectoryReader.readAheadBytes), Int32(POSIX_FADV_WILLNEED))
         } catch {

@@ -4,7 +4,7 @@ import Glibc
 import Storage
 import Synchronization
 
-/// What the disk thread does, in order.
+/// A job for the disk thread, which runs them in order.
 enum DiskJob: Sendable {
     case write(number: UInt64, name: FileName, offset: Int, block: DiskBlock)
     case rename(number: UInt64, from: FileName, to: FileName)
@@ -24,7 +24,7 @@ enum DiskJob: Sendable {
                 return .changedNames(number: number)
             case .remove(let number, let name):
                 writer.forget(name)
-                // One that is gone already is what was asked for.
+                // A file that is already gone counts as removed.
                 do throws(DiskFailure) { try steps.remove(name) } catch { if error.code != ENOENT { throw error } }
                 return .changedNames(number: number)
             }
@@ -34,17 +34,17 @@ enum DiskJob: Sendable {
     }
 }
 
-/// What the file thread does.
+/// A job for the file thread.
 enum FileJob: Sendable {
     case create(number: UInt64, name: FileName, byteCount: Int)
-    /// The descriptor is the job's own and is closed when it is done.
+    /// The job owns the descriptor and closes it.
     case read(number: UInt64, name: FileName, descriptor: Int32, offset: Int, count: Int)
     case extend(number: UInt64, name: FileName, offset: Int, block: DiskBlock)
     case publish(number: UInt64, name: FileName)
     case discard(number: UInt64, name: FileName)
 }
 
-/// The file thread's work. A file under construction lets log writes pass between its pieces.
+/// Runs the file thread's jobs. New files are written in chunks, so that log writes can run in between.
 final class FileJobs: Sendable {
     private let steps: FileSteps
     private let reports: Mailbox<DiskQueue.Report>
@@ -73,7 +73,7 @@ final class FileJobs: Sendable {
             case .read(let number, let name, let descriptor, let offset, let count):
                 defer { Glibc.close(descriptor) }
                 let bytes = DiskBlock(capacity: max(count, 1))
-                // A state file that can't be read costs that file: whoever asked decides.
+                // A failed read is reported as refused and is not fatal; the node decides what to do.
                 do throws(DiskFailure) {
                     try steps.read(descriptor, name, offset: offset, count: count, into: bytes.buffer)
                 } catch { return outcome(number, of: error) }
@@ -91,7 +91,7 @@ final class FileJobs: Sendable {
         }
     }
 
-    /// The log can't go on without it, so it comes before what is spared for state files.
+    /// Creates a log segment. The log can't continue without it, so the spare state file is deleted if space is short.
     private func create(_ name: FileName, byteCount: Int) throws(DiskFailure) {
         do throws(DiskFailure) {
             try steps.create(name, byteCount: byteCount)

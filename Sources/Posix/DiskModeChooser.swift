@@ -1,14 +1,14 @@
 import Base
 
-/// Decides whether log writes run inline or on the disk thread, by the times of the last writes.
+/// Decides from recent write latencies whether log writes run inline or on the disk thread.
 ///
-/// Inline is faster while a write takes a fraction of a millisecond; on a slow disk it would hold up heartbeats and
-/// reads. A few slow writes (a journal commit, a neighbour) change nothing: most of a window has to be slow.
+/// Inline is faster while a write takes a fraction of a millisecond; on a slow disk it would delay heartbeats and reads. A few
+/// slow writes, such as a journal commit, change nothing: most of a window must be slow.
 struct DiskModeChooser {
     /// Whether writes run inline now.
     private(set) var isInline: Bool
     private let isFixed: Bool
-    /// One bit for each of the last 32 writes: it was slow.
+    /// One bit for each of the last 32 writes, set if it was slow.
     private var slow: UInt32 = 0
     private var untilDecision = 32
 
@@ -20,12 +20,12 @@ struct DiskModeChooser {
         isInline = mode == .inline || (mode == .auto && probed <= DiskModeChooser.threshold)
     }
 
-    /// Counts a write. True when the mode changed.
+    /// Records a write's latency. True if the mode changed.
     mutating func note(_ time: Nanoseconds) -> Bool {
         if isFixed { return false }
         slow = slow << 1 | (time > DiskModeChooser.threshold ? 1 : 0)
         untilDecision -= 1
-        // A whole window between two changes, so that it does not swing.
+        // A full window must pass between two changes, so that the mode does not flap.
         if untilDecision > 0 { return false }
         let count = slow.nonzeroBitCount
         if isInline ? count <= 20 : count >= 4 {

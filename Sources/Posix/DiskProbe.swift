@@ -3,11 +3,11 @@ import CLinux
 import Glibc
 import Storage
 
-/// Measures what a durable 4 KiB write costs in a data directory, the way the log writes: into a file of zeros, with O_DIRECT
-/// where the file system allows it.
+/// Measures the latency of a durable 4 KiB write in a data directory. It writes as the log does: into a zero-filled file, with
+/// O_DIRECT if the file system supports it.
 package enum DiskProbe {
     package struct Result: Sendable {
-        /// Time of a write: the lower quartile, because other nodes of this machine may be busy starting, too.
+        /// The lower quartile of the latencies, because other nodes on this machine may be starting too.
         package var typical: Nanoseconds
         /// Whether the writes bypassed the page cache.
         package var isDirect: Bool
@@ -19,7 +19,7 @@ package enum DiskProbe {
     private static let submissions: Int = 8
     private static let name = FileName("probe")
 
-    /// Writes a few blocks into a file of its own and removes it.
+    /// Writes a few blocks into a temporary file and removes it.
     ///
     /// - Throws: `directory` when the disk can't be written.
     package static func run(_ directory: DataDirectory, wantsDirect: Bool) throws(PosixError) -> Result {
@@ -35,7 +35,7 @@ package enum DiskProbe {
                 let before = SystemClock.instant()
                 try writer.write(name, offset: index * LogOptions.blockBytes, block.buffer.view)
                 times.append(SystemClock.instant() - before)
-                // A very slow disk is known to be one before all are written.
+                // A very slow disk needs no further samples.
                 if SystemClock.instant() - start > Nanoseconds.milliseconds(500) { break }
             }
             let blocks = try submissionBlocks(writer, block)

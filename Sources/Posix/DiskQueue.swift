@@ -3,38 +3,37 @@ import CLinux
 import Glibc
 import Storage
 
-/// Who writes the log.
+/// How the log is written.
 package enum DiskMode: String, Sendable, CaseIterable {
-    /// Async where it is to be had. Otherwise by measured time: inline on a fast disk, on a thread on a slow one, and changed
-    /// when the disk changes. Always on a thread where io_submit blocks.
+    /// `async` if available. Otherwise inline on a fast disk and on a thread on a slow one, adapting to the measured latency.
+    /// Always on a thread if io_submit blocks.
     case auto
-    /// The kernel, while the loop continues (io_submit); needs direct writes. Falls back to `thread` where io_submit blocks.
+    /// With io_submit, while the event loop continues; needs direct I/O. Falls back to `thread` if io_submit blocks.
     case async
-    /// The loop itself, at the end of its turn.
+    /// By the event loop, at the end of its turn.
     case inline
-    /// The disk thread.
+    /// By the disk thread.
     case thread
 }
 
-/// Carries out `DiskOperation`s in the order they were given, each durable before the next begins:
+/// Executes `DiskOperation`s in order, each durable before the next starts:
 ///
-/// - `write` is handed to the kernel (async), runs inline (the loop waits) or on the disk thread;
-/// - `rename` and `remove` run on the disk thread, in their place in the order, and nothing behind them begins before they are done;
-/// - `create`, `read` and the steps on growing files begin in their place in the order and then run beside the others, on the
-///   file thread.
+/// - `write` is submitted to the kernel (async), runs inline (the loop waits) or runs on the disk thread;
+/// - `rename` and `remove` run on the disk thread, and no later operation starts before they complete;
+/// - `create`, `read` and operations on growing files start in order and then run concurrently on the file thread.
 ///
-/// A failure is thrown once and ends the process. What may be refused is reported as refused instead.
+/// A failure is thrown once and ends the process. Operations that are allowed to fail are reported as refused instead.
 package final class DiskQueue {
-    /// A finished operation, in the order of finishing.
+    /// A completed operation.
     package struct Finished: Sendable {
         package var number: UInt64
         /// The bytes of a `read`.
         package var bytes: DiskBlock?
-        /// Why the operation, which may be refused, was.
+        /// Why the operation failed, if it is one that is allowed to.
         package var refusal: String?
     }
 
-    /// What a thread reports.
+    /// A thread's result.
     enum Report: Sendable {
         case wrote(number: UInt64, time: Nanoseconds)
         case changedNames(number: UInt64)
@@ -45,9 +44,9 @@ package final class DiskQueue {
         case failed(DiskFailure)
     }
 
-    /// An inline write is at most this long; a longer one would hold up heartbeats.
+    /// The largest inline write. A longer one would delay heartbeats.
     package static let inlineBytesMax = 1 << 20
-    /// Jobs given to a thread and not finished, at most; the others wait here.
+    /// The most unfinished jobs per thread; further ones wait in this queue.
     private static let outstandingMax = 64
 
     private let directory: DataDirectory
@@ -58,27 +57,27 @@ package final class DiskQueue {
     private let fileThread: WorkerThread<FileJob>
     private var waiting: [DiskOperation] = []
     private var firstWaiting = 0
-    /// Writes at the disk thread.
+    /// Unfinished writes on the disk thread.
     private var writesOutstanding = 0
-    /// A rename or remove is at the disk thread.
+    /// A rename or remove is running on the disk thread.
     private var isChangingNames = false
-    /// Jobs at the file thread.
+    /// Unfinished jobs on the file thread.
     private var filesOutstanding = 0
     private var modeChooser: DiskModeChooser
     /// Finished operations, for the owner to take.
     private var finished: [Finished] = []
 
-    /// Nil where the kernel or the file system does not offer it, or the mode does not ask for it.
+    /// Nil if the kernel or the file system does not support it, or the mode does not use it.
     private var asyncWriter: AsyncWriter?
 
-    /// Signalled when a thread has something to report, and when an async write has ended.
+    /// Signalled when a thread has a result or an async write has completed.
     package var descriptor: Int32 { reports.descriptor }
 
-    /// Whether somebody has removed the data directory: files that are open go on taking writes, which nobody could read again.
+    /// Whether the data directory has been deleted. Open files still accept writes, but those could never be read again.
     package var isDirectoryRemoved: Bool { directory.isRemoved }
-    /// What the disk has left, and which file system it is.
+    /// The free disk space and the id of the file system.
     package var room: (free: UInt64, fileSystem: UInt64)? { directory.room }
-    /// What to say then.
+    /// The error to report when the directory has been deleted.
     package var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
 
     /// Starts the threads.
@@ -113,14 +112,14 @@ package final class DiskQueue {
         statistics.diskMode = asyncWriter != nil ? .kernel : modeChooser.isInline ? .inline : .thread
     }
 
-    /// Finishes what was begun and ends the threads. To be called once.
+    /// Finishes the operations in progress and stops the threads. Call it once.
     package func stop() {
         _ = asyncWriter?.takeFinished(waits: true)
         diskThread.stop()
         fileThread.stop()
     }
 
-    /// Takes operations over, in order; `advance` begins them.
+    /// Queues operations in order; `advance` starts them.
     package func submit(_ operations: [DiskOperation]) {
         if firstWaiting == waiting.count {
             waiting.removeAll(keepingCapacity: true)
@@ -129,7 +128,7 @@ package final class DiskQueue {
         waiting.append(contentsOf: operations)
     }
 
-    /// Whether finished operations wait to be taken: the owner must not sleep.
+    /// Whether completed operations are waiting to be taken, in which case the owner must not sleep.
     package var hasFinished: Bool { !finished.isEmpty }
 
     /// Whether everything submitted is finished and taken.
@@ -138,7 +137,7 @@ package final class DiskQueue {
             && !isChangingNames && finished.isEmpty
     }
 
-    /// Begins all that may begin; inline writes are done when it returns.
+    /// Starts every operation that may start. Inline writes are complete when it returns.
     package func advance() throws(DiskFailure) {
         while firstWaiting < waiting.count && canBegin(waiting[firstWaiting].action) {
             let operation = waiting[firstWaiting]
@@ -147,7 +146,7 @@ package final class DiskQueue {
         }
     }
 
-    /// Takes the threads' reports and hands over all that is finished, in the order of finishing.
+    /// Returns all completed operations, in the order of completion.
     package func takeFinished() throws(DiskFailure) -> [Finished] {
         if let asyncWriter, let (write, result) = asyncWriter.takeFinished() { try take(write, result) }
         for report in reports.takeAll() { try take(report) }
@@ -159,7 +158,7 @@ package final class DiskQueue {
 
     private func canBegin(_ action: DiskOperation.Action) -> Bool {
         if isChangingNames { return false }
-        // Everything else begins beside it.
+        // Other kinds of operations may start while an async write is in flight.
         let isWriting = asyncWriter?.underWay != nil
         switch action {
         case .write(_, _, let block):
@@ -174,11 +173,11 @@ package final class DiskQueue {
         (modeChooser.isInline || asyncWriter != nil) && block.buffer.count <= DiskQueue.inlineBytesMax
     }
 
-    /// Gives a write to the kernel. False when it does not take it.
+    /// Submits an async write. False if the kernel does not accept it.
     private func beginAsync(_ number: UInt64, _ name: FileName, _ offset: Int, _ block: DiskBlock) throws(DiskFailure) -> Bool {
         guard let asyncWriter else { return false }
         guard let descriptor = try writer.descriptorForDirectWrites(name) else {
-            // The file system refuses direct writes: by time, then.
+            // The file system refuses direct I/O, so choose between inline and thread by latency.
             self.asyncWriter = nil
             noteMode()
             return false
@@ -188,14 +187,14 @@ package final class DiskQueue {
         return asyncWriter.begin(write, descriptor: descriptor)
     }
 
-    /// An async write has ended.
+    /// Handles a completed async write.
     private func take(_ write: AsyncWriter.UnderWay, _ result: Int) throws(DiskFailure) {
         let bytes = write.block.buffer.view
         check(result <= bytes.count, "no more is written than was given")
         if result < 0 && result != -Int(EINVAL) && result != -Int(EINTR) && result != -Int(EAGAIN) {
             throw directory.steps.failure(write.name, "write", Int32(-result))
         }
-        // Short, or refused as a direct write: once more, the plain way. Nothing of it was reported durable yet.
+        // The write was short or direct I/O was refused: repeat it synchronously. None of it has been reported as durable.
         if result < bytes.count { try writer.write(write.name, offset: write.offset, bytes) }
         wrote(write.number, time: SystemClock.instant() - write.began)
     }
@@ -228,12 +227,12 @@ package final class DiskQueue {
             post(.create(number: number, name: name, byteCount: byteCount))
         case .read(let name, let offset, let count):
             statistics.diskReads += 1
-            // Opened here, in the order: a later rename or remove does not change what is read.
+            // Opened here, in order, so that a later rename or remove does not affect the read.
             let descriptor: Int32
             do throws(DiskFailure) {
                 descriptor = try directory.steps.openFile(name, O_RDONLY, operation: "read")
             } catch {
-                // As a read that fails: whoever asked decides.
+                // Treated as a failed read: the node decides what to do.
                 finished.append(Finished(number: number, refusal: error.reason))
                 return
             }

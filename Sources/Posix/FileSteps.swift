@@ -4,8 +4,7 @@ import Glibc
 import Storage
 import Synchronization
 
-/// The durable steps on files of one directory, each whole: when a function returns, a power cut does not undo it.
-/// Any thread may call them.
+/// Durable operations on the files of one directory: once a function returns, a power failure does not undo it. Thread-safe.
 package final class FileSteps: Sendable {
     /// Descriptor of the directory; borrowed from `DataDirectory`, which outlives this.
     private let directory: Int32
@@ -15,15 +14,15 @@ package final class FileSteps: Sendable {
     package let fileSyncs = Atomic<Int>(0)
     package let directorySyncs = Atomic<Int>(0)
 
-    /// What a file under construction is called: its final name and this. Such files are removed at start-up.
+    /// The suffix of a file that is still being written. Such files are removed at start-up.
     static let unfinishedSuffix = ".unfinished"
-    /// Zeros are written in pieces of this many bytes, so that log writes get their turn at the disk in between.
+    /// Zeros are written in chunks of this size, so that log writes can reach the disk in between.
     private static let pieceBytes = 1 << 20
 
-    /// For tests: told of each step behind it.
+    /// For tests: called after each step.
     private let observer: (@Sendable (Step) -> Void)?
 
-    /// What makes bytes or names durable, or takes a name away.
+    /// A step that makes data or names durable, or removes a name.
     enum Step: Equatable {
         case sync(FileName)
         case rename(from: FileName, to: FileName)
@@ -41,7 +40,7 @@ package final class FileSteps: Sendable {
         DiskFailure(file: "\(path)/\(name.text)", operation: operation, code: code)
     }
 
-    /// Opens a file of the directory. The name is plain: it never leads out of the directory.
+    /// Opens a file in the directory. The name must not contain a path.
     func openFile(_ name: FileName, _ flags: Int32, operation: String) throws(DiskFailure) -> Int32 {
         check(!name.text.isEmpty && !name.text.utf8.contains(0x2F) && name.text != "..", "a file name is plain")
         while true {
@@ -51,17 +50,17 @@ package final class FileSteps: Sendable {
         }
     }
 
-    /// Makes `name` a file of `byteCount` zero bytes. The zeros are really written: a log write into them changes no
-    /// metadata, so its sync is cheap.
+    /// Creates `name` with `byteCount` zero bytes. The zeros are really written, so that a later log write changes no metadata
+    /// and syncs quickly.
     ///
-    /// - Parameter pause: called between pieces, for other work of the thread.
+    /// - Parameter pause: called between chunks, so that the thread can do other work.
     package func create(_ name: FileName, byteCount: Int, pause: () -> Void = {}) throws(DiskFailure) {
         check(byteCount > 0, "a file is made with a size")
         let temporary = FileName(name.text + FileSteps.unfinishedSuffix)
         do throws(DiskFailure) {
             try fill(temporary, byteCount: byteCount, pause: pause)
         } catch {
-            // What can't be finished takes no space; the failure is what counts.
+            // Free the space of the partial file. The original error is the one to report.
             _ = unlinkat(directory, temporary.text, 0)
             throw error
         }
@@ -69,7 +68,7 @@ package final class FileSteps: Sendable {
     }
 
     private func fill(_ name: FileName, byteCount: Int, pause: () -> Void) throws(DiskFailure) {
-        // Direct where possible: zeros have no business in the page cache, and a large flush at the end would hold up log writes.
+        // Direct I/O if possible: zeros would waste the page cache, and a large flush at the end would delay log writes.
         var isDirect = byteCount % LogOptions.blockBytes == 0
         let flags = O_WRONLY | O_CREAT | O_TRUNC
         var descriptor: Int32 = -1
@@ -79,7 +78,7 @@ package final class FileSteps: Sendable {
         }
         if descriptor < 0 { descriptor = try openFile(name, flags, operation: "create") }
         defer { Glibc.close(descriptor) }
-        // All the space at once: contiguous, and a full disk is found before any time is spent.
+        // Allocate all space first, so that it is contiguous and a full disk is found immediately.
         if posixAllocate(descriptor, byteCount) == ENOSPC { throw failure(name, "create", ENOSPC) }
         let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: min(FileSteps.pieceBytes, byteCount), alignment: 4096)
         zeros.initializeMemory(as: UInt8.self, repeating: 0)
@@ -100,9 +99,9 @@ package final class FileSteps: Sendable {
         try sync(descriptor, name, operation: "create")
     }
 
-    /// Opens `name` for writing, past the page cache where the file system allows it.
+    /// Opens `name` for writing, with O_DIRECT if the file system supports it.
     ///
-    /// - Parameter anew: as an empty file; if not, it must be there.
+    /// - Parameter anew: create or truncate the file; otherwise it must exist.
     func openToWrite(_ name: FileName, anew: Bool) throws(DiskFailure) -> (descriptor: Int32, isDirect: Bool) {
         let flags = anew ? O_WRONLY | O_CREAT | O_TRUNC : O_WRONLY
         let descriptor = openat(directory, name.text, flags | O_CLOEXEC | coracle_o_direct(), 0o644)
@@ -116,12 +115,12 @@ package final class FileSteps: Sendable {
         observer?(.rename(from: from, to: to))
     }
 
-    /// Removes, if it is there, without syncing the directory.
+    /// Removes a file if it exists, without syncing the directory.
     func removeUnsynced(_ name: FileName) {
         if unlinkat(directory, name.text, 0) == 0 { observer?(.remove(name)) }
     }
 
-    /// Bytes of a file; nil when there is none.
+    /// The size of a file; nil if it does not exist.
     func size(of name: FileName) -> Int? {
         var status = stat()
         return fstatat(directory, name.text, &status, AT_SYMLINK_NOFOLLOW) == 0 ? Int(status.st_size) : nil
@@ -131,7 +130,7 @@ package final class FileSteps: Sendable {
         fallocate(descriptor, 0, 0, off_t(byteCount)) == 0 ? 0 : coracle_errno()
     }
 
-    /// Makes `bytes` the whole content of `name`, at once or not at all: written under another name, synced, renamed.
+    /// Replaces the contents of `name` atomically: writes a temporary file, syncs it and renames it.
     package func replace(_ name: FileName, with bytes: ByteView) throws(DiskFailure) {
         let temporary = FileName(name.text + FileSteps.unfinishedSuffix)
         let descriptor = try openFile(temporary, O_WRONLY | O_CREAT | O_TRUNC, operation: "write")
@@ -149,13 +148,12 @@ package final class FileSteps: Sendable {
         try rename(from: temporary, to: name, operation: "write")
     }
 
-    /// Renames; `to` is replaced if it is there.
+    /// Renames a file, replacing `to` if it exists.
     package func rename(from: FileName, to: FileName, operation: String = "rename") throws(DiskFailure) {
         try moveUnsynced(from: from, to: to, operation: operation)
         try syncDirectory(to, operation: operation)
     }
 
-    /// Removes.
     package func remove(_ name: FileName) throws(DiskFailure) {
         if unlinkat(directory, name.text, 0) != 0 { throw failure(name, "remove") }
         observer?(.remove(name))
@@ -183,7 +181,7 @@ package final class FileSteps: Sendable {
 
     func sync(_ descriptor: Int32, _ name: FileName, operation: String) throws(DiskFailure) {
         fileSyncs.add(1, ordering: .relaxed)
-        // Not repeated when it fails: what it could not write may be forgotten by then (docs/design.md, 4.3).
+        // A failed fsync is never retried: the kernel may already have dropped the dirty pages (docs/design.md, 4.3).
         if fsync(descriptor) != 0 { throw failure(name, operation) }
         observer?(.sync(name))
     }

@@ -3,13 +3,13 @@ import CLinux
 import Glibc
 import Storage
 
-/// Files that grow under another name until they are whole: state files and parts of snapshots. Blocks go past the page cache where
-/// the file system allows it: their content is not read again soon, and one large flush at the end would hold up log writes.
+/// Files that are written under a temporary name until they are complete: state files and snapshot parts. They use direct I/O if
+/// possible, because they are not read again soon and one large flush at the end would delay log writes.
 ///
-/// A large file that is discarded is kept, without its name, for the next one: to free many blocks and to allocate them again takes the file
-/// system's journal, and the log writes with it, tens of milliseconds.
+/// A large discarded file is kept as a spare and reused for the next one. Freeing and reallocating many blocks would occupy the
+/// file system's journal, and so block log writes, for tens of milliseconds.
 ///
-/// One thread uses it, the file thread.
+/// Used only by the file thread.
 final class GrowingFiles: @unchecked Sendable {
     private struct OpenFile {
         var name: FileName
@@ -17,18 +17,18 @@ final class GrowingFiles: @unchecked Sendable {
         var isDirect: Bool
         /// Bytes written through the page cache since the last sync.
         var unsynced = 0
-        /// Where what was written ends, and whether there may be bytes of an older file behind it.
+        /// The end of the written data, and whether bytes of a reused file may follow it.
         var end = 0
         var isRecycled = false
     }
 
     private let steps: FileSteps
     private var files: [OpenFile] = []
-    /// Through the page cache, this much is left unsynced at most.
+    /// The most unsynced bytes with buffered writes.
     private static let unsyncedBytesMax = 4 << 20
-    /// A discarded file for the next one to be written into. It is called unfinished, so that a start removes it.
+    /// The spare file. It has the suffix of unfinished files, so that start-up removes it.
     static let spare = FileName("spare" + FileSteps.unfinishedSuffix)
-    /// Smaller ones are not worth it.
+    /// Smaller files are not worth reusing.
     private static let spareBytesMin = 1 << 20
     private var hasSpare = false
 
@@ -38,9 +38,9 @@ final class GrowingFiles: @unchecked Sendable {
 
     private func temporary(_ name: FileName) -> FileName { FileName(name.text + FileSteps.unfinishedSuffix) }
 
-    /// Writes `bytes` at `offset` of the unfinished file, which ends there.
+    /// Appends `bytes` to the unfinished file, which ends at `offset`.
     ///
-    /// - Returns: why it can't be done; what there was of the file is removed then.
+    /// - Returns: the failure, if any. The unfinished file is then removed.
     func extend(_ name: FileName, offset: Int, _ bytes: ByteView) -> DiskFailure? {
         do throws(DiskFailure) {
             if offset == 0 {
@@ -56,7 +56,7 @@ final class GrowingFiles: @unchecked Sendable {
             files[position].end = max(files[position].end, offset + bytes.count)
             return nil
         } catch {
-            // What can't be finished takes no space, nor does what is spared for the next one.
+            // Free the space of both the partial file and the spare.
             forget(name)
             steps.removeUnsynced(temporary(name))
             dropSpare()
@@ -72,7 +72,7 @@ final class GrowingFiles: @unchecked Sendable {
             let count = pwrite(descriptor, bytes.start + done, bytes.count - done, off_t(offset + done))
             if count > 0 {
                 done += count
-                // What is left of a short write need not be aligned any more.
+                // The rest of a short write may no longer be aligned.
                 if done % LogOptions.blockBytes != 0 { leaveDirect(position) }
             } else if count < 0 && coracle_errno() == EINVAL && files[position].isDirect {
                 leaveDirect(position)
@@ -94,21 +94,21 @@ final class GrowingFiles: @unchecked Sendable {
         _ = fcntl(files[position].descriptor, F_SETFL, 0)
     }
 
-    /// Makes the file durable under its name.
+    /// Makes the file durable under its final name.
     ///
-    /// - Returns: why it can't be done; nothing has got that name then.
-    /// - Throws: when the directory can't be synced: then it is not known whether anything has.
+    /// - Returns: the failure, if any. No file has that name then.
+    /// - Throws: if the directory can't be synced, which leaves the rename's outcome unknown.
     func publish(_ name: FileName) throws(DiskFailure) -> DiskFailure? {
         do throws(DiskFailure) {
             guard let file = files.first(where: { $0.name == name }) else {
                 throw steps.failure(temporary(name), "write", ENOENT)
             }
-            // What is left of the older file is no part of this one.
+            // Cut off the rest of the reused file.
             if file.isRecycled && ftruncate(file.descriptor, off_t(file.end)) != 0 {
                 throw steps.failure(temporary(name), "write")
             }
             try steps.sync(file.descriptor, temporary(name), operation: "write")
-            // Who reads it back is to get what the disk has.
+            // Drop the cached pages, so that the read-back verifies what is on disk.
             if !file.isDirect { posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED) }
             forget(name)
             try steps.moveUnsynced(from: temporary(name), to: name)
@@ -121,7 +121,7 @@ final class GrowingFiles: @unchecked Sendable {
         return nil
     }
 
-    /// Removes the file and what there is of it under its other name. A crash may bring it back, which does no harm.
+    /// Removes the file, finished or not. A crash may bring it back, which is harmless.
     func discard(_ name: FileName) {
         forget(name)
         steps.removeUnsynced(temporary(name))
@@ -134,8 +134,8 @@ final class GrowingFiles: @unchecked Sendable {
         }
     }
 
-    /// Makes the spare file, if there is one, the unfinished file `name`. It has lost its old name for good then: a crash must not bring that
-    /// back with new content.
+    /// Renames the spare file, if there is one, to the unfinished file `name`. The rename is synced, so that a crash can't
+    /// restore the old name with new contents.
     private func takeSpare(_ name: FileName) throws(DiskFailure) -> Bool {
         if !hasSpare { return false }
         hasSpare = false
@@ -143,7 +143,7 @@ final class GrowingFiles: @unchecked Sendable {
         return true
     }
 
-    /// Removes the spare file, where others need its space.
+    /// Removes the spare file to free its space.
     ///
     /// - Returns: whether there was one.
     @discardableResult func dropSpare() -> Bool {

@@ -3,24 +3,25 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// A bounded queue between two threads, with an eventfd that wakes the taker: in its own blocking `wait`, or in an event loop
-/// that watches `descriptor`.
+/// A bounded queue between two threads. An eventfd wakes the consumer, either in its own blocking wait or in an event loop that
+/// watches `descriptor`.
 package final class Mailbox<Item: Sendable>: Sendable {
     private struct State {
         var items: [Item] = []
-        /// The taker sleeps, or is about to: the next post has to wake it.
+        /// The consumer is asleep or about to sleep, so the next post must wake it.
         var isTakerAsleep: Bool
         var isClosed = false
     }
 
     private let state: Mutex<State>
     private let capacity: Int
-    /// Signalled when there is something to take.
+    /// Signalled when there are items.
     package let descriptor: Int32
 
     /// An empty mailbox for `capacity` items.
     ///
-    /// - Parameter isWatched: the taker is an event loop: every post signals. Otherwise only one that finds the taker asleep.
+    /// - Parameter isWatched: the consumer is an event loop, so every post signals. Otherwise a post signals only a sleeping
+    ///   consumer.
     /// - Throws: `system`.
     package init(capacity: Int, isWatched: Bool) throws(PosixError) {
         check(capacity > 0, "a mailbox has room")
@@ -34,7 +35,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
 
     deinit { Glibc.close(descriptor) }
 
-    /// Puts an item in. False when the mailbox is full or closed: the item was not taken.
+    /// Adds an item. False if the mailbox is full or closed.
     package func post(_ item: Item) -> Bool {
         let (isTaken, wakes) = state.withLock { state in
             if state.items.count >= capacity || state.isClosed { return (false, false) }
@@ -45,7 +46,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
         return isTaken
     }
 
-    /// Takes all there is, in order, without waiting.
+    /// Removes all items, in order, without waiting.
     package func takeAll() -> [Item] {
         state.withLock { state in
             if state.items.isEmpty { return [] }
@@ -55,8 +56,8 @@ package final class Mailbox<Item: Sendable>: Sendable {
         }
     }
 
-    /// Takes all there is, in order, and waits when there is nothing. Nil when the mailbox is closed and empty.
-    /// For one taker, on a mailbox that is not watched.
+    /// Removes all items, in order, and waits if there are none. Nil once the mailbox is closed and empty. For a single consumer
+    /// of a mailbox that is not watched.
     package func waitAndTakeAll() -> [Item]? {
         while true {
             let (items, isClosed) = state.withLock { state -> ([Item], Bool) in
@@ -68,12 +69,12 @@ package final class Mailbox<Item: Sendable>: Sendable {
             if !items.isEmpty { return items }
             if isClosed { return nil }
             var count: UInt64 = 0
-            // Interrupted or not: the state is looked at again.
+            // The loop checks the state again, so an interrupted read is harmless.
             _ = read(descriptor, &count, MemoryLayout<UInt64>.size)
         }
     }
 
-    /// Lets the taker finish what is in and then end.
+    /// Closes the mailbox. The consumer still gets the queued items.
     package func close() {
         state.withLock { $0.isClosed = true }
         signal()
@@ -82,7 +83,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
     private func signal() {
         var one: UInt64 = 1
         let count = write(descriptor, &one, MemoryLayout<UInt64>.size)
-        // EAGAIN: the counter is at its end, so the taker is signalled anyway.
+        // EAGAIN means that the counter is at its maximum, so the consumer is signalled anyway.
         check(count == MemoryLayout<UInt64>.size || coracle_errno() == EAGAIN, "an eventfd takes its signal")
     }
 }

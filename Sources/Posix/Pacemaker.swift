@@ -2,9 +2,10 @@ import Base
 import Glibc
 import Synchronization
 
-/// Repeats something on a thread of its own while the loop's thread is held up (docs/decisions/0057-pulses.md).
+/// Calls a function periodically on its own thread while the event loop is busy (docs/decisions/0057-pulses.md).
 package final class Pacemaker {
-    /// Made by the loop's thread, which touches nothing that `beat` does from `begin` until `end` has returned; run under the lock alone.
+    /// Created by the loop's thread, which must not touch anything that `beat` uses from `begin` until `end` returns. Runs only
+    /// under the lock.
     private struct Order: @unchecked Sendable {
         var since: Instant
         var beat: () -> Void
@@ -19,8 +20,8 @@ package final class Pacemaker {
     private let thread: WorkerThread<Void>
 
     /// - Parameters:
-    ///   - interval: between two beats, and before the first one at least.
-    ///   - timeMax: after which there are no more.
+    ///   - interval: the time between two beats, and the minimum before the first.
+    ///   - timeMax: beats stop after this time.
     /// - Throws: `system`.
     package init(interval: Nanoseconds, timeMax: Nanoseconds) throws(PosixError) {
         thread = try WorkerThread(name: "kvd pulses", capacity: 1) { [shared] in
@@ -41,7 +42,7 @@ package final class Pacemaker {
 
     deinit { thread.stop() }
 
-    /// Has the thread call `beat` during a turn that began at `since`.
+    /// Starts calling `beat` during a turn that began at `since`.
     package func begin(since: Instant, beat: @escaping () -> Void) {
         let order = Order(since: since, beat: beat)
         let wasAwake = shared.state.withLock { state in
@@ -54,6 +55,6 @@ package final class Pacemaker {
         check(isTaken, "a thread that sleeps has no job")
     }
 
-    /// Whether there was a beat since `begin`. None is under way afterwards.
+    /// Stops the beats and returns whether there was one since `begin`. None is running afterwards.
     package func end() -> Bool { shared.state.withLock { $0.order.take()?.hasBeaten ?? false } }
 }

@@ -1,8 +1,7 @@
 import CLinux
 import Glibc
 
-/// What the operating system can refuse at start-up. Each case reads as one line for the operator: what failed, why, and
-/// what to do about it.
+/// Operating system errors at start-up. Each description is one line for the operator: what failed, why, and what to do.
 package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A text is not an address, or a name can't be resolved.
     case address(text: String, reason: String)
@@ -14,12 +13,12 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
     case directory(path: String, operation: String, code: Int32)
     /// Another process has the data directory.
     case directoryInUse(path: String, process: Int32?)
-    /// The identity in the data directory is missing, damaged or another one.
+    /// The data directory's identity is missing, damaged or does not match.
     case identity(path: String, reason: String)
-    /// Any other call.
+    /// Any other system call failed.
     case system(operation: String, code: Int32)
 
-    /// What became of the attempt to connect to an address.
+    /// A failed attempt to connect to one address.
     package struct Refusal: Equatable, Sendable {
         package var address: String
         package var code: Int32
@@ -67,11 +66,11 @@ private func directoryAdvice(_ code: Int32) -> String {
     }
 }
 
-/// A disk step that failed while the node ran: the end of the process.
+/// A disk operation that failed at run time. It ends the process.
 package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// Path of the file.
     package var file: String
-    /// What was tried: "write", "create", …
+    /// The operation, such as "write" or "create".
     package var operation: String
     /// errno.
     package var code: Int32
@@ -82,10 +81,10 @@ package struct DiskFailure: Error, Equatable, Sendable, CustomStringConvertible 
         self.code = code
     }
 
-    /// Whether there was no room: the file system is full, or a quota or a file-size limit is reached.
+    /// Whether the file system is full, or a quota or a file size limit is reached.
     package var isOutOfSpace: Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
 
-    /// What was tried, and why it failed, for those who go on.
+    /// The operation and its error, for failures that don't stop the node.
     var reason: String { "can't \(operation) \(file): \(errorText(code))" }
 
     package var description: String {

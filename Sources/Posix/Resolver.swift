@@ -1,16 +1,16 @@
 import Base
 
-/// Finds all addresses of a name, one at least.
+/// Returns all addresses of a host name, at least one.
 package typealias LookUp = @Sendable (HostAndPort) throws(PosixError) -> [SocketAddress]
 
-/// Resolves names on a thread of its own, because a name server may take its time.
+/// Resolves host names on its own thread, because DNS can be slow.
 package final class Resolver {
     struct Question: Sendable {
         var number: UInt64
         var address: HostAndPort
     }
 
-    /// An answer to question `number`.
+    /// The answer to request `number`.
     package struct Answer: Sendable {
         package var number: UInt64
         package var result: Result<[SocketAddress], PosixError>
@@ -18,7 +18,7 @@ package final class Resolver {
 
     private let thread: WorkerThread<Question>
     private let answers: Mailbox<Answer>
-    /// Questions that may wait.
+    /// The most pending requests.
     private static let capacity = 16
 
     /// Signalled when there is an answer.
@@ -37,19 +37,19 @@ package final class Resolver {
             } catch {
                 result = .failure(error)
             }
-            // An answer that finds no room was given up long ago by who asked.
+            // If the mailbox is full, this request timed out long ago.
             _ = answers.post(Answer(number: question.number, result: result))
         }
     }
 
-    /// Asks. False when too many questions wait.
+    /// Starts a lookup. False if too many are pending.
     package func ask(_ number: UInt64, _ address: HostAndPort) -> Bool {
         thread.post(Question(number: number, address: address))
     }
 
-    /// The answers that came in.
+    /// Removes and returns the answers received so far.
     package func take() -> [Answer] { answers.takeAll() }
 
-    /// Ends the thread when it has answered what it was asked. To be called once.
+    /// Stops the thread after its pending lookups. Call it once.
     package func stop() { thread.stop() }
 }

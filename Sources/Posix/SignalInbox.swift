@@ -1,9 +1,9 @@
 import CLinux
 import Glibc
 
-/// SIGTERM, SIGINT and SIGHUP as a descriptor that the loop watches, instead of handlers that interrupt it.
+/// Delivers SIGTERM, SIGINT and SIGHUP through a descriptor that the event loop watches, instead of through handlers.
 package final class SignalInbox {
-    /// What came.
+    /// Counts of received signals.
     package struct Signals: Equatable {
         /// SIGTERM and SIGINT.
         package var stops = 0
@@ -13,11 +13,11 @@ package final class SignalInbox {
         package init(stops: Int = 0, hangUps: Int = 0) { (self.stops, self.hangUps) = (stops, hangUps) }
     }
 
-    /// Readable when a signal came.
+    /// Readable when a signal is pending.
     package let descriptor: Int32
 
-    /// Blocks the signals for this thread and all that it starts from now on; so it is made before any thread. SIGPIPE (a
-    /// connection that is gone) and SIGXFSZ (a file-size limit) are ignored: the calls report both.
+    /// Blocks the signals for this thread and all threads that it starts later, so create it before any thread. SIGPIPE and
+    /// SIGXFSZ are ignored, because the system calls report both conditions as errors.
     ///
     /// - Throws: `system`.
     package init() throws(PosixError) {
@@ -35,7 +35,7 @@ package final class SignalInbox {
 
     deinit { close(descriptor) }
 
-    /// The signals that came since the last call. Of one kind that came several times before it was taken the kernel tells once.
+    /// The signals received since the last call. The kernel merges pending signals of the same kind.
     package func take() -> Signals {
         var signals = Signals()
         var information = signalfd_siginfo()

@@ -8,7 +8,7 @@ package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
     package var host: String
     package var port: UInt16
 
-    /// Splits `text`.
+    /// Parses `text`.
     ///
     /// - Throws: `address` when there is no host, or no port in 0 ... 65535.
     package init(_ text: String) throws(PosixError) {
@@ -57,22 +57,22 @@ package struct SocketAddress: Sendable {
         }
     }
 
-    /// The first address that a text stands for: the only one, when it is numeric. With `numericOnly` it never asks a name server and
-    /// never blocks.
+    /// The first address of a host. With `numericOnly` it never queries DNS and never blocks.
     ///
     /// - Throws: `address` with the resolver's reason.
     package static func resolve(_ address: HostAndPort, numericOnly: Bool) throws(PosixError) -> SocketAddress {
         try all(of: address, numericOnly: numericOnly)[0]
     }
 
-    /// All addresses of a name, in the order in which the machine prefers them (RFC 6724); one at least. May ask a name server.
+    /// All addresses of a host, at least one, in the system's order of preference (RFC 6724). May query DNS.
     ///
     /// - Throws: `address` with the resolver's reason.
     package static func all(of address: HostAndPort) throws(PosixError) -> [SocketAddress] {
         try all(of: address, numericOnly: false)
     }
 
-    /// A static program (it has no loader) keeps to the name services that are built in: the machine's modules are made for another glibc.
+    /// A static binary (one without a loader) uses only the built-in name services: the system's NSS modules are built for
+    /// another glibc.
     private static let chooseNameServices: Void = {
         if getauxval(UInt(AT_BASE)) == 0 { __nss_configure_lookup("hosts", "files dns") }
     }()
@@ -96,7 +96,7 @@ package struct SocketAddress: Sendable {
                 target.copyMemory(from: UnsafeRawBufferPointer(start: raw, count: min(Int(entry.ai_addrlen), target.count)))
             }
             let address = SocketAddress(storage: storage, length: entry.ai_addrlen)
-            // A hosts file may name one twice.
+            // A hosts file may list an address twice.
             if !found.contains(where: { $0.text == address.text }) { found.append(address) }
         }
         if found.isEmpty { throw .address(text: address.description, reason: "it has no address") }
@@ -107,7 +107,7 @@ package struct SocketAddress: Sendable {
     func with(port: UInt16) -> SocketAddress {
         var changed = self
         withUnsafeMutableBytes(of: &changed.storage) { bytes in
-            // Both families have it in the same place, behind the family.
+            // In both families the port directly follows the family field.
             check(family == AF_INET || family == AF_INET6, "an address has a port")
             bytes.storeBytes(of: port.bigEndian, toByteOffset: 2, as: UInt16.self)
         }

@@ -2,7 +2,7 @@ import Base
 import CLinux
 import Glibc
 
-/// A thread that does jobs one after another. Signals go to other threads.
+/// A thread that runs jobs in order. It receives no signals.
 package final class WorkerThread<Job: Sendable>: Sendable {
     private let mailbox: Mailbox<Job>
     private let thread: pthread_t
@@ -11,14 +11,14 @@ package final class WorkerThread<Job: Sendable>: Sendable {
     ///
     /// - Parameters:
     ///   - name: shown by `top -H` and `perf`; at most 15 bytes.
-    ///   - capacity: jobs that may wait.
+    ///   - capacity: the most queued jobs.
     /// - Throws: `system`.
     package init(
         name: String, capacity: Int, perform: @escaping @Sendable (Job) -> Void
     ) throws(PosixError) {
         check(name.utf8.count <= 15, "a thread's name has at most 15 bytes")
         mailbox = try Mailbox<Job>(capacity: capacity, isWatched: false)
-        // All signals are blocked while the thread is made, and it inherits that: the loop's thread takes them.
+        // The new thread inherits this signal mask, so that only the event loop's thread receives signals.
         var all = sigset_t()
         var before = sigset_t()
         sigfillset(&all)
@@ -40,17 +40,17 @@ package final class WorkerThread<Job: Sendable>: Sendable {
         self.thread = thread
     }
 
-    /// Gives the thread a job. False when too many wait.
+    /// Queues a job. False if the queue is full.
     package func post(_ job: Job) -> Bool { mailbox.post(job) }
 
-    /// Waits until the jobs that were posted are done and the thread has ended. To be called once, by the owner.
+    /// Waits until the queued jobs are done and the thread has exited. The owner calls it once.
     package func stop() {
         mailbox.close()
         pthread_join(thread, nil)
     }
 }
 
-/// The new thread's work without its generic parameter, because a C function pointer has none.
+/// The thread's body with its generic parameter erased, because a C function pointer can't have one.
 private final class WorkerStart {
     let run: () -> Void
     init(_ run: @escaping () -> Void) { self.run = run }

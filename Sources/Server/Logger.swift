@@ -4,10 +4,10 @@ import Glibc
 import Node
 import Posix
 
-/// The operator's log: one line per message on a descriptor (stderr): time in UTC, level, node, message.
+/// The node's log: one line per message on a descriptor (stderr), with the time in UTC, the level and the node.
 ///
-/// It never holds up the server: when the descriptor is a pipe that nobody reads, lines are dropped and counted, and the
-/// count is told as soon as there is room again.
+/// Logging never blocks the server. If the descriptor is a full pipe, lines are dropped, and their count is logged once it
+/// drains.
 package final class Logger {
     /// Lines below this level are not written.
     package var level: LogLine.Level
@@ -15,11 +15,11 @@ package final class Logger {
     private let node: String
     private let hasColours: Bool
     private var dropped = 0
-    /// Where the file is that the descriptor writes to; nil when it is none. Asked at the start, as the name moves with the file.
+    /// The path of the log file; nil if the descriptor is not a file. Read at start-up, because it changes when the file is
+    /// renamed.
     private let filePath: String?
 
-    /// A logger on `descriptor` that signs with `node` ("node 1"). Colours are used only on a terminal, and not when
-    /// `NO_COLOR` is set.
+    /// Creates a logger whose lines name `node` ("node 1"). Colours are used only on a terminal, and not when `NO_COLOR` is set.
     package init(level: LogLine.Level = .info, node: String, descriptor: Int32 = STDERR_FILENO) {
         self.level = level
         self.node = node
@@ -37,11 +37,10 @@ package final class Logger {
             ? nil : String(decoding: path[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// Goes on in the file that has the log's name now, which is made when it was moved away; standard output too, where it is the same
-    /// file.
+    /// Reopens the log file by its path, for log rotation. Standard output is redirected too if it was the same file.
     ///
-    /// - Returns: the file's path; nil when the log goes to no file.
-    /// - Throws: `system` when there can't be one: then the log goes on in the old one.
+    /// - Returns: the file's path; nil if the log is not a file.
+    /// - Throws: `system` if the file can't be opened. Logging then continues in the old file.
     func reopen() throws(PosixError) -> String? {
         guard let filePath else { return nil }
         let file = open(filePath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
@@ -75,7 +74,7 @@ package final class Logger {
         write(format(level, message()))
     }
 
-    /// Whether a line can be written without blocking. A pipe that poll calls writable takes 4096 bytes at least.
+    /// Whether a line can be written without blocking. A pipe that poll reports as writable accepts at least 4096 bytes.
     private func hasRoom() -> Bool {
         var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         return poll(&request, 1, 0) == 1 && request.revents & Int16(POLLOUT) != 0
@@ -84,7 +83,7 @@ package final class Logger {
     private func write(_ text: String) {
         var line = text
         line.withUTF8 { bytes in
-            // A line that can't be written is lost: there is nowhere to say so.
+            // A failed write is ignored: there is nowhere to report it.
             _ = Glibc.write(descriptor, bytes.baseAddress, min(bytes.count, 4096))
         }
     }
@@ -93,7 +92,7 @@ package final class Logger {
         let time = timestamp(SystemClock.wall())
         let name = Logger.name(of: level)
         let padded = name + String(repeating: " ", count: 7 - name.utf8.count)
-        // A message stays one line whatever a client put into it.
+        // Control characters are replaced, so that a client can't inject log lines.
         let flat = String(message.unicodeScalars.map { $0.value < 0x20 || $0.value == 0x7F ? " " : Character($0) })
         if !hasColours { return "\(time) \(padded) \(node): \(flat)\n" }
         let colour =

@@ -1,12 +1,12 @@
 import Base
 import Posix
 
-/// A socket of a back end. The generation tells a socket from an earlier one in the same place.
+/// Identifies a socket of a backend. The generation distinguishes it from earlier sockets in the same slot.
 package struct SocketID: Hashable, Sendable {
     let index: UInt32
     let generation: UInt32
 
-    /// Both in one word, as the kernel hands it back.
+    /// Both fields in one word, for the kernel's user data.
     var packed: UInt64 { UInt64(generation) << 32 | UInt64(index) }
 
     init(index: Int, generation: UInt32) {
@@ -20,91 +20,92 @@ package struct SocketID: Hashable, Sendable {
     }
 }
 
-/// What a listener or a notification descriptor is for; the owner's own number.
+/// A tag that the owner gives to a listener or a notification descriptor.
 package struct SocketPurpose: Hashable, Sendable {
     package let rawValue: UInt32
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 }
 
-/// What became of a send.
+/// The result of a send.
 package enum SendOutcome: Equatable {
-    /// Everything left.
+    /// Everything was sent.
     case sent
-    /// The socket is full. What is left stays in the buffer; `NetworkSink.writable` follows when there is room.
+    /// The socket's buffer is full. The rest stays in the caller's buffer, and `NetworkSink.writable` follows.
     case blocked
-    /// The connection is broken. The socket is closed and its id is not used any more; no `ended` follows.
+    /// The connection is broken. The socket is closed and its id is invalid; no `ended` follows.
     case broken(reason: String)
 }
 
-/// What a back end reports while `NetworkBackend.wait` runs. Views are valid during the call.
+/// Receives a backend's events while `NetworkBackend.wait` runs. Views are valid only during the call.
 package protocol NetworkSink: AnyObject {
-    /// The wait is over and reports follow: the time to read the clock.
+    /// The wait has ended and events follow. This is the moment to read the clock.
     func woke()
-    /// Nil when a connection to the listener is welcome; otherwise the words to tell it before it is closed (possibly none).
-    /// With `outOfDescriptors` it can't be taken in, and only the words are asked for.
+    /// Nil to accept a new connection; otherwise the message, possibly empty, to send before closing it. With `outOfDescriptors`
+    /// the connection is refused in any case.
     func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString?
-    /// A connection came in. `address` is the other end, `local` this one.
+    /// A connection was accepted. `address` is the remote end.
     func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress)
     /// A connection was refused, because of `refusal` or because descriptors ran out.
     func refused(on purpose: SocketPurpose, outOfDescriptors: Bool)
-    /// A dialled connection is open.
+    /// An outgoing connection is established.
     func connected(_ socket: SocketID)
-    /// Bytes of a connection, in order.
+    /// Bytes received on a connection, in order.
     func received(_ socket: SocketID, _ bytes: ByteView)
-    /// The other end sends nothing more. True keeps the connection for what is still to be sent to it; with false it is closed,
-    /// and `ended` follows.
+    /// The remote end has closed its sending side. Return true to keep the connection open for remaining output, or false to
+    /// close it; `ended` then follows.
     func inputEnded(_ socket: SocketID) -> Bool
-    /// A socket that was `blocked` has room again.
+    /// A socket that was `blocked` is writable again.
     func writable(_ socket: SocketID)
-    /// A connection ended, or dialling failed: the other end closed it (nil) or the reason in words. The id is not used any more.
+    /// A connection ended or a dial failed. `reason` is nil if the remote end closed it. The id is invalid from now on.
     func ended(_ socket: SocketID, reason: String?)
     /// A watched descriptor was signalled.
     func notified(_ purpose: SocketPurpose)
 }
 
-/// Sockets as the server needs them, in terms that suit readiness (epoll) and completion (io_uring) alike: the back end reads
-/// by itself and reports bytes; it sends on request, from a buffer that the caller owns.
+/// The server's socket interface. It suits both readiness (epoll) and completion (io_uring): the backend reads by itself and
+/// reports bytes, and it sends on request from a buffer that the caller owns.
 ///
-/// Used as a generic parameter, never as an existential: the loop is specialised for its back end.
+/// Used as a generic parameter, never as an existential, so that the event loop is specialised for its backend.
 package protocol NetworkBackend: AnyObject {
-    /// Begins to accept on a bound socket and takes it over.
+    /// Starts accepting on a bound socket and takes ownership of it.
     ///
     /// - Throws: `listen`, `system`.
     func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError)
-    /// Reports `notified` whenever the eventfd or signalfd `descriptor` is signalled. The back end does not own it.
+    /// Reports `notified` whenever the eventfd or signalfd `descriptor` is signalled. The backend does not own it.
     func watch(_ descriptor: Int32, purpose: SocketPurpose) throws(PosixError)
-    /// Begins to connect; `connected` or `ended` follows, at `deadline` at the latest.
+    /// Starts connecting. `connected` or `ended` follows by `deadline`.
     ///
-    /// - Throws: `system` when it can't even begin.
+    /// - Throws: `system` if the attempt fails immediately.
     func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID
-    /// Sends what is in `buffer` and consumes what the kernel took.
+    /// Sends from `buffer` and consumes the bytes that the kernel accepted.
     func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome
-    /// Sends what the socket takes at once, and consumes that; the next `send` meets whatever is wrong. Another thread may call it while the owner's
-    /// calls nothing.
+    /// Sends and consumes what the socket accepts immediately. Errors are left for the next `send`. Another thread may call this
+    /// while the owner's thread makes no calls.
     func interject(_ socket: SocketID, from buffer: ByteBuffer)
-    /// Offers a buffer that is about to be given to `send`, so that many leave with one system call. Nothing else is called, and the buffer stays as it is,
-    /// until `sendQueued`.
+    /// Queues a buffer that is about to be passed to `send`, so that one system call sends many. Until `sendQueued`, the caller
+    /// makes no other calls and leaves the buffer unchanged.
     func queueSend(_ socket: SocketID, from buffer: ByteBuffer)
-    /// Sends of the offered buffers what it can, and consumes that. `send` follows for each, and tells what became of it.
+    /// Sends and consumes as much of the queued buffers as possible. The caller then calls `send` for each to get its outcome.
     func sendQueued()
-    /// Whether the other end has closed the connection, or its sending side, even if that was not reported yet.
+    /// Whether the remote end has closed the connection or its sending side, even if that has not been reported yet.
     func hasEnded(_ socket: SocketID) -> Bool
-    /// Whether the other end's kernel has all that was sent but for the last `rest` bytes. One whose program has closed the connection takes nothing.
+    /// Whether the remote kernel has acknowledged all sent bytes except the last `rest`. It acknowledges nothing once its
+    /// application has closed the connection.
     func hasArrived(_ socket: SocketID, but rest: Int) -> Bool
     /// How many of the bytes sent the other end's kernel has not acknowledged, or slightly more; nil if that is not known.
     func unacknowledgedBytes(_ socket: SocketID) -> Int?
-    /// Stops or resumes reading from a connection. What was received before is still reported.
+    /// Pauses or resumes reading from a connection. Bytes that were already received are still reported.
     func setReading(_ socket: SocketID, enabled: Bool)
-    /// Closes at once; what the kernel has not sent yet may be lost. No `ended` follows.
+    /// Closes immediately; bytes that the kernel has not sent may be lost. No `ended` follows.
     func close(_ socket: SocketID)
-    /// Ends the sending side, then reads and forgets until the other end closes too, until `deadline` at the latest: so what
-    /// was sent arrives even when the other end was still sending. Nothing more is reported.
+    /// Shuts down the sending side, then discards input until the remote end closes or `deadline` passes. Sent bytes thus arrive
+    /// even if the remote end was still sending. No further events are reported.
     func closeGracefully(_ socket: SocketID, deadline: Instant)
-    /// Sleeps until one of `sockets` has bytes or the watched eventfd `descriptor` is signalled, `span` at most, whatever else happens. Reports nothing:
-    /// a `wait` follows whose deadline has passed.
+    /// Sleeps for at most `span`, until one of `sockets` is readable or the watched eventfd `descriptor` is signalled. Other
+    /// events are ignored. Reports nothing: the caller follows it with a non-blocking `wait`.
     func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32)
-    /// Waits until something happens, `deadline` at the latest (not at all when it has passed), and reports all of it.
+    /// Waits for events until `deadline` and reports them. Does not block if the deadline has passed.
     ///
-    /// - Returns: whether anything happened.
+    /// - Returns: whether there were any events.
     func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool
 }

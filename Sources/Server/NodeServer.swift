@@ -6,6 +6,6 @@ extension Node: TurnHandler {}
 package typealias NodeServer = Server<SecureBackend<SocketBackend>, Node>
 
 extension Server where Backend == SecureBackend<SocketBackend>, Handler == Node {
-    /// `run`, compiled for these very types: called from another module, a generic function would not be.
+    /// `run`, specialised for the production types. A generic function called from another module would not be.
     package func runNode() -> ServerEnd { run() }
 }

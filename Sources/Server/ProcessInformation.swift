@@ -2,19 +2,18 @@ import Base
 import CLinux
 import Glibc
 
-/// What the operating system knows of this process and machine.
+/// Information about this process and machine.
 package enum ProcessInformation {
-    /// This process's number.
     package static var processID: Int32 { getpid() }
 
-    /// Path of the program that runs.
+    /// The path of the running binary.
     package static var executable: String {
         var path = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &path, path.count)
         return String(decoding: path.prefix(max(0, count)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// Name, release and machine, as `uname -srm` has them.
+    /// The kernel's name, release and architecture, as printed by `uname -srm`.
     package static var operatingSystem: String {
         var name = utsname()
         if uname(&name) != 0 { return "Linux" }
@@ -24,7 +23,7 @@ package enum ProcessInformation {
         return "\(text(name.sysname)) \(text(name.release)) \(text(name.machine))"
     }
 
-    /// Fills in memory and processor time. A few system calls: about once a second is often enough.
+    /// Updates memory use and CPU time. This takes a few system calls, so it runs about once a second.
     package static func update(_ statistics: DriverStatistics) {
         let page = sysconf(Int32(_SC_PAGESIZE))
         statistics.systemMemoryBytes = sysconf(Int32(_SC_PHYS_PAGES)) * page
@@ -46,7 +45,7 @@ package enum ProcessInformation {
         return fields.count > 1 ? Int(String(decoding: fields[1], as: UTF8.self)) ?? 0 : 0
     }
 
-    /// Ends the process at once.
+    /// Exits immediately.
     package static func end(_ code: Int32) -> Never { exit(code) }
 
     /// Writes to standard error.

@@ -3,14 +3,15 @@ import CLinux
 import Glibc
 import Posix
 
-/// An io_uring instance with buffers to receive into. It belongs to the thread that made it, and the kernel works for it only within `submit` and `wait`.
+/// An io_uring instance and its receive buffers. It belongs to the thread that created it, and the kernel processes its requests
+/// only within `submit` and `wait`.
 final class Ring {
     typealias Completion = coracle_ring_completion
 
     private static let submissionCount: UInt32 = 256
     private static let completionCount: UInt32 = 4096
     static let bufferCount = 512
-    /// No power of two: the first lines of all buffers would share a few sets of the processor's cache.
+    /// Not a power of two, or the starts of all buffers would map to the same few CPU cache sets.
     static let bufferBytes = 16 << 10 + 192
 
     /// Memory that is shared with the kernel.
@@ -81,10 +82,10 @@ final class Ring {
 
     // MARK: requests
 
-    /// Receives until that is cancelled, the connection ends or buffers run out (RECV, multishot, with a selected buffer).
+    /// Receives until it is cancelled, the connection ends or the buffers run out (multishot RECV with a selected buffer).
     func receive(_ socket: Int32, tag: UInt64) { request(27, socket, tag) { ($0.flags, $0.mode) = (1 << 5, 1 << 1) } }
 
-    /// Sends what the socket takes at once (SEND). The bytes live until the completion.
+    /// Sends what the socket accepts immediately (SEND). The bytes must stay valid until the completion.
     func send(_ socket: Int32, _ bytes: ByteView, tag: UInt64) {
         request(26, socket, tag) {
             ($0.address, $0.length) = (UInt64(UInt(bitPattern: bytes.start)), UInt32(min(bytes.count, 1 << 30)))
@@ -95,7 +96,7 @@ final class Ring {
     /// Completes once, when the descriptor is readable (POLL_ADD).
     func poll(_ descriptor: Int32, tag: UInt64) { request(6, descriptor, tag) { $0.operation_flags = UInt32(POLLIN) } }
 
-    /// Has a request come to its last completion (ASYNC_CANCEL).
+    /// Cancels a request, which then delivers its last completion (ASYNC_CANCEL).
     func cancel(_ other: UInt64, tag: UInt64) { request(14, -1, tag) { $0.address = other } }
 
     private var unsubmitted: UInt32 { submissionTail.pointee &- coracle_load_acquire(submissionHead) }
@@ -110,14 +111,14 @@ final class Ring {
         coracle_store_release(submissionTail, submissionTail.pointee &+ 1)
     }
 
-    /// Gives all requests to the kernel.
+    /// Submits all queued requests.
     func submit() {
         while unsubmitted > 0 {
             if coracle_ring_submit(descriptor, unsubmitted) < 0 { requirePassingError() }
         }
     }
 
-    /// Submits, and waits for a completion; for ever without a `timeout`. It may return early.
+    /// Submits and waits for a completion, indefinitely if `timeout` is nil. It may return early.
     func wait(_ timeout: Nanoseconds?) {
         if coracle_ring_wait(descriptor, unsubmitted, timeout.map { Int64(clamping: $0.rawValue) } ?? -1) < 0 {
             requirePassingError()
@@ -131,7 +132,7 @@ final class Ring {
 
     // MARK: completions
 
-    /// The oldest completion that was not taken yet.
+    /// Removes and returns the oldest completion.
     func take() -> Completion? {
         let head = completionHead.pointee
         if head == coracle_load_acquire(completionTail) { return nil }
@@ -139,7 +140,7 @@ final class Ring {
         return completions[Int(head % Ring.completionCount)]
     }
 
-    /// Lends what a completion has received, if anything; then its buffer is the kernel's again.
+    /// Passes the bytes that a completion received, if any, to `body`, then returns their buffer to the kernel.
     func withBytes(of completion: Completion, _ body: (ByteView) -> Void) {
         if completion.flags & 1 == 0 { return }
         let (number, count) = (Int(completion.flags >> 16), Int(completion.result))
@@ -159,6 +160,6 @@ final class Ring {
 }
 
 extension Ring.Completion {
-    /// Whether its request is over.
+    /// Whether this is the last completion of its request.
     var isLast: Bool { flags & 2 == 0 }
 }

@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// Peers that are being dialled: first the name, then the connection, with one deadline for both.
+/// Outgoing connections to peers that are in progress. One deadline covers both the DNS lookup and the connect.
 struct Dialler {
     enum Phase: Equatable {
         case resolving(question: UInt64)
@@ -11,59 +11,58 @@ struct Dialler {
 
     struct Dial {
         var phase: Phase
-        /// For all addresses of its name together.
+        /// Covers all addresses of the host name.
         var deadline: Instant
         var attempts = Attempts()
     }
 
-    /// The addresses of a name, tried one after the other.
+    /// The addresses of a host name, tried in turn.
     struct Attempts {
-        /// Where the connection is being made; empty before the first.
+        /// The address being tried; empty before the first attempt.
         var address = ""
-        /// Those that come after it.
+        /// The addresses not tried yet.
         var rest: ArraySlice<SocketAddress> = []
-        /// Why others failed.
+        /// Why earlier attempts failed.
         var failures: [(address: String, reason: String)] = []
 
-        /// Says what became of all of them.
+        /// Describes all failures.
         var text: String {
             if failures.count == 1 { return failures[0].reason }
             return failures.map { "\($0.address): \($0.reason)" }.joined(separator: "; ")
         }
     }
 
-    /// What is known of a node's addresses.
+    /// The outcome of earlier connections to a node's addresses.
     private struct Experience {
-        /// Where it was reached last, and when, until the next dial shows whether that lasted.
+        /// The address and time of the last connection. The next dial shows whether it was stable.
         var last: (address: String, at: Instant)?
-        /// Where the last link that lasted was.
+        /// The address of the last stable link.
         var good: String?
-        /// Where somebody answered who was not the node, or would not have us: another machine may have got a number that the name still
-        /// has, or the name may stand for all nodes. The oldest first.
+        /// Addresses where a different node answered or the handshake was rejected, oldest first. A DNS record may be stale, or
+        /// may list all nodes.
         var bad: [String] = []
     }
 
-    /// Those that the operator gave, and those that the cluster knows beside them.
+    /// Addresses from `--peers`, plus those learned from the cluster.
     var addresses: [NodeID: HostAndPort]
     private(set) var dials: [NodeID: Dial] = [:]
     private var lastQuestion: UInt64 = 0
     private var experience: [NodeID: Experience] = [:]
-    /// Made when the first name has to be resolved; clusters on numeric addresses never need it.
+    /// Created for the first DNS lookup; clusters with numeric addresses never need it.
     var resolver: Resolver?
 
     init(addresses: [NodeID: HostAndPort]) { self.addresses = addresses }
 
-    /// Deadlines of dials that wait for a name. (The back end keeps those of connections.)
+    /// The earliest deadline of a pending DNS lookup. The backend tracks the deadlines of connects.
     var nextDeadline: Instant {
         var earliest = Instant.never
         for dial in dials.values where dial.phase != .connecting { earliest = min(earliest, dial.deadline) }
         return earliest
     }
 
-    /// Whether a node is being dialled.
     func isDialling(_ node: NodeID) -> Bool { dials[node] != nil }
 
-    /// Begins to wait for a name; the question's number.
+    /// Records the start of a DNS lookup and returns its request number.
     mutating func begin(_ node: NodeID, deadline: Instant) -> UInt64 {
         check(dials[node] == nil, "a node is dialled once at a time")
         lastQuestion += 1
@@ -71,18 +70,18 @@ struct Dialler {
         return lastQuestion
     }
 
-    /// A connection is being made to one of the addresses.
+    /// Records a connect to one of the addresses.
     mutating func connecting(_ node: NodeID, _ attempts: Attempts, deadline: Instant) {
         dials[node] = Dial(phase: .connecting, deadline: deadline, attempts: attempts)
     }
 
-    /// The connection is open.
+    /// Records that the connection is established.
     mutating func connected(_ node: NodeID, _ now: Instant) {
         if let dial = dials[node] { experience[node, default: Experience()].last = (dial.attempts.address, now) }
         finish(node)
     }
 
-    /// The addresses in the order in which they are tried: the good one first, the bad ones last.
+    /// The addresses in the order to try them: the last stable one first, the bad ones last.
     mutating func order(_ addresses: [SocketAddress], of node: NodeID, _ now: Instant) -> ArraySlice<SocketAddress> {
         var known = experience[node] ?? Experience()
         if let last = known.last {
@@ -95,7 +94,7 @@ struct Dialler {
             }
             known.last = nil
         }
-        // Names get new addresses over the years.
+        // Forget addresses that the name no longer resolves to.
         known.bad.removeAll { bad in !addresses.contains { $0.text == bad } }
         experience[node] = known
         let first = addresses.filter { $0.text == known.good }
@@ -103,26 +102,25 @@ struct Dialler {
         return (first + middle + known.bad.flatMap { bad in addresses.filter { $0.text == bad } })[...]
     }
 
-    /// A link that is dialled again sooner did not last: longer than a node waits for a hello.
+    /// A link that is redialled within this time counts as unstable. It is longer than the hello timeout.
     private static let lastingTime = Nanoseconds.milliseconds(10_000)
 
-    /// Who waits for an answer, if still somebody does.
+    /// The dial that is waiting for this lookup, if any.
     func asker(of question: UInt64) -> (node: NodeID, deadline: Instant)? {
         for (node, dial) in dials where dial.phase == .resolving(question: question) { return (node, dial.deadline) }
         return nil
     }
 
-    /// Nodes whose name did not come in time.
+    /// Nodes whose DNS lookup has timed out.
     func overdue(_ now: Instant) -> [NodeID] {
         dials.filter { $0.value.phase != .connecting && $0.value.deadline <= now }.map(\.key).ordered()
     }
 
-    /// The dial is over.
     mutating func finish(_ node: NodeID) { dials[node] = nil }
 }
 
 extension Server {
-    /// Takes an address that the cluster knows. What this node was started with goes before it.
+    /// Records an address learned from the cluster. An address from `--peers` takes precedence.
     func learn(_ address: String, of node: NodeID) {
         if options.peers[node] != nil { return }
         do { dialler.addresses[node] = try HostAndPort(address) } catch {
@@ -160,10 +158,10 @@ extension Server {
         }
     }
 
-    /// Begins to connect to the next of the addresses that can be dialled at all. Each has its share of the time that is left, so that
-    /// one that does not answer leaves some for the others.
+    /// Starts connecting to the next usable address. Each address gets a share of the remaining time, so that an unresponsive one
+    /// does not use it all.
     ///
-    /// - Returns: why there is none, or nil.
+    /// - Returns: nil if a connect has started; otherwise why all addresses failed.
     private func connect(_ node: NodeID, _ attempts: Dialler.Attempts, deadline: Instant) -> String? {
         var attempts = attempts
         while let address = attempts.rest.popFirst() {
@@ -181,7 +179,7 @@ extension Server {
         return attempts.text
     }
 
-    /// A connection was not made: the next address has its turn.
+    /// A connect failed: tries the next address.
     func connectingEnded(_ node: NodeID, _ reason: String) {
         guard let dial = dialler.dials[node] else { unreachable("who is being connected to is being dialled") }
         var attempts = dial.attempts
@@ -189,7 +187,7 @@ extension Server {
         if let reason = connect(node, attempts, deadline: dial.deadline) { dialFailed(node, reason) }
     }
 
-    /// Takes the resolver's answers. An answer that nobody waits for any more is forgotten.
+    /// Handles the resolver's answers. Answers to dials that have timed out are ignored.
     func takeAnswers() {
         for answer in dialler.resolver?.take() ?? [] {
             guard let (node, deadline) = dialler.asker(of: answer.number) else { continue }
@@ -207,14 +205,14 @@ extension Server {
         for node in dialler.overdue(now.instant) { dialFailed(node, "the DNS lookup timed out") }
     }
 
-    /// A dial failed while events are delivered.
+    /// Reports a failed dial while events are being delivered.
     func dialFailed(_ node: NodeID, _ reason: String) {
         dialler.finish(node)
         statistics.dialFailures += 1
         deliver(.peerDialFailed(to: node, reason: reason))
     }
 
-    /// A dial failed while effects are carried out.
+    /// Reports a failed dial while effects are being executed; the node sees it in the next turn.
     private func carryDialFailure(_ node: NodeID, _ reason: String) {
         statistics.dialFailures += 1
         carried.append(.peerDialFailed(to: node, reason: reason))

@@ -3,16 +3,17 @@ import Node
 import Posix
 import Storage
 
-/// Carrying out what the node wants (the order stands at `NodeEffects`).
+/// Executes the node's effects, in the order documented at `NodeEffects`.
 extension Server {
     func carryOut() throws(DiskFailure) {
-        // First, so that nothing that fails below takes the node's words with it.
+        // Log first, so that a failure below does not lose the node's messages.
         for line in effects.log { logger.log(line) }
         for link in effects.peerOutput { sendOutput(of: link) }
         if effects.clientOutput.count > 1 { sendTogether() }
         for connection in effects.clientOutput { sendOutput(of: connection) }
         for connection in effects.awaitArrival {
-            // This process may have stood still since the sockets were read: who has closed the connection meanwhile gets nothing.
+            // The process may have been paused since the sockets were read. A client that has closed meanwhile must not count as
+            // served.
             if let socket = clients[connection.rawValue], backend.hasEnded(socket) { arriving.insert(connection) }
         }
         for (connection, place) in effects.awaitOutput {
@@ -36,7 +37,7 @@ extension Server {
 
     // MARK: Output
 
-    /// Not for those of which `sendOutput` has to see how far they got.
+    /// Batches the sends of all clients, except those whose progress `sendOutput` has to observe.
     private func sendTogether() {
         for connection in effects.clientOutput where awaited[connection] == nil && closing[connection] == nil {
             if let socket = clients[connection.rawValue], let buffer = handler.output(of: connection) {
@@ -54,7 +55,7 @@ extension Server {
             if !awaited.isEmpty { tellIfLeft(connection, buffer) }
             if closing[connection] != nil { closeGracefully(connection) }
         case .blocked:
-            // Whoever reads on gets all that was answered, however long it takes.
+            // A client that keeps reading gets all its replies, however long that takes.
             if buffer.count == before { return }
             if closing[connection] != nil { closing[connection] = now.instant + options.lingerTime }
             if !awaited.isEmpty { tellIfLeft(connection, buffer) }
@@ -64,7 +65,7 @@ extension Server {
         }
     }
 
-    /// Has the node told that a client's output has left, if it has as far as the node waits for that.
+    /// Notifies the node once a client's output has been sent up to the position that the node waits for.
     private func tellIfLeft(_ connection: ConnectionID, _ buffer: ByteBuffer) {
         guard let place = awaited[connection], buffer.isEmpty || buffer.passed >= place, let socket = clients[connection.rawValue]
         else {
@@ -79,7 +80,7 @@ extension Server {
         carried.append(.clientOutputLeft(connection))
     }
 
-    /// Tells the node whose output has arrived meanwhile, and goes on with closes that waited for it.
+    /// Notifies the node of output that has been acknowledged meanwhile, and resumes the closes that waited for it.
     func lookForArrivals() {
         let waiting: [ConnectionID] = unproven.ordered()
         unproven.removeAll()
@@ -109,7 +110,7 @@ extension Server {
 
     // MARK: Closing
 
-    /// A connection is gone without the back end's `ended`; the node learns it in the next turn.
+    /// Handles a connection that closed without an `ended` event. The node learns of it in the next turn.
     private func lost(_ connection: ConnectionID, _ socket: SocketID) {
         setOwner(of: socket, .none)
         if arriving.contains(connection) { carried.append(.clientOutputLost(connection)) }
@@ -127,19 +128,19 @@ extension Server {
         setOwner(of: socket, .client(connection, isClosing: true))
         closing[connection] = now.instant + options.lingerTime
         backend.setReading(socket, enabled: false)
-        // Sends what is left; closes when that is all.
+        // Sends the remaining output, and closes once it is all sent.
         sendOutput(of: connection)
         if clients[connection.rawValue] != nil, handler.output(of: connection) == nil { closeGracefully(connection) }
     }
 
-    /// All output has left: ends our side and lets the other end read it in peace.
+    /// All output is sent: shuts down the sending side and gives the client time to read.
     private func closeGracefully(_ connection: ConnectionID) {
         guard let socket = clients[connection.rawValue], !unproven.contains(connection) else { return }
         backend.closeGracefully(socket, deadline: now.instant + options.drainTime)
         lost(connection, socket)
     }
 
-    /// A client that did not take its last output in time.
+    /// Closes a client that did not read its remaining output in time.
     func dropClient(_ connection: ConnectionID) {
         guard let socket = clients[connection.rawValue] else { return }
         backend.close(socket)

@@ -2,9 +2,10 @@ import Base
 import Node
 import Posix
 
-/// Pulses during a turn with scripts. The node is at work and the back end at rest, so another thread may send.
+/// Busy keepalives ("pulses") during a turn that runs scripts. The backend is idle while the node executes, so another thread may
+/// send.
 extension Server {
-    /// Ends the node's turn, and with it the pulses.
+    /// Ends the node's turn and stops the keepalives.
     func endTurn() {
         deliver(.turnEnded)
         wasHeldUp = pacemaker?.end() ?? false
@@ -16,7 +17,8 @@ extension Server {
         outputAhead = outputAhead.filter { peers[$0.key] != nil && !$0.value.isEmpty }
     }
 
-    /// Reads all that has come during a long turn. One wait reports a few hundred sockets, and the peers' may be the last: they would seem silent.
+    /// Reads everything that arrived during a long turn. One wait reports only a few hundred sockets; if the peers' sockets come
+    /// last, the peers would seem silent.
     func catchUp() throws(PosixError) {
         for _ in 0..<2 + clients.count / 128 {
             guard try backend.wait(until: now.instant, now: now.instant, sink: self) else { return }
@@ -26,9 +28,10 @@ extension Server {
     /// Called by the node, within `turnEnded`.
     func beginPulses(_ pulse: Pulse) {
         if pulse.links.isEmpty { return }
-        // Without a thread a long step costs an election, and nothing else.
+        // If the thread can't be started, a long script causes an election and nothing worse.
         if pacemaker == nil { pacemaker = try? Pacemaker(interval: options.pulseInterval, timeMax: options.pulseTimeMax) }
-        // A pulse can only follow whole frames, and the node goes on writing into its buffers: the thread gets what they hold now.
+        // A keepalive can only follow complete frames, and the node keeps writing to its buffers, so the thread gets a copy of
+        // their current contents.
         for link in pulse.links where outputAhead[link]?.isEmpty ?? true {
             guard let output = handler.output(of: link), !output.isEmpty else { continue }
             ahead(of: link).append(output.view)

@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// What the sockets report.
+/// Handles socket events.
 extension Server {
     func owner(of socket: SocketID) -> SocketOwner {
         Int(socket.index) < owners.count ? owners[Int(socket.index)] : .none
@@ -28,7 +28,7 @@ extension Server {
     package func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
         statistics.refusedConnections += 1
         refusedSinceReport += 1
-        // One line in ten seconds: who floods connections does not flood the log.
+        // At most one line in ten seconds, so that a connection flood does not flood the log.
         if let last = lastRefusalReport, now.instant - last < Nanoseconds.milliseconds(10_000) { return }
         lastRefusalReport = now.instant
         let (who, limit) =
@@ -82,9 +82,9 @@ extension Server {
     }
 
     package func inputEnded(_ socket: SocketID) -> Bool {
-        // Who asked with HTTP and ends the sending side waits for the answer.
+        // An HTTP client that half-closes after its request still waits for the response.
         if case .web(let request) = owner(of: socket) { return web[request]?.isAsked ?? false }
-        // A client that only ended its sending side waits for its replies; the node says when it has them.
+        // A client that half-closes still waits for its replies. The node closes the connection after sending them.
         guard case .client(let connection, isClosing: false) = owner(of: socket) else { return false }
         if let bytes = backend.unacknowledgedBytes(socket) { deliver(.clientAcknowledged(connection, unacknowledged: bytes)) }
         deliver(.clientInputEnded(connection))

@@ -3,23 +3,23 @@ import HTTP
 import Node
 import Posix
 
-/// Connections of those who look at the node with HTTP: one request each. The server reads its head and writes the answer; the node says what it is.
+/// An HTTP connection, used for one request. The server parses the request head and writes the response, which the node produces.
 struct WebConnection {
     let socket: SocketID
-    /// What has come of the request.
+    /// The bytes of the request received so far.
     let input = ByteBuffer(capacity: 512)
     var parser = HTTPRequestParser()
     var wantsBody = true
-    /// The request is with the node, or answered: nothing more is read.
+    /// The request has been passed to the node or answered; further input is ignored.
     var isAsked = false
-    /// The answer, as far as it has not left.
+    /// The unsent part of the response.
     var output: ByteBuffer?
-    /// Until when the request has to be whole, or the answer taken.
+    /// The deadline for receiving the request, and then for sending the response.
     var deadline: Instant
 }
 
 extension Server {
-    /// Begins to answer requests of HTTP.
+    /// Starts accepting HTTP connections.
     ///
     /// - Throws: `listen`, `system`.
     package func listenForWeb(on socket: BoundSocket) throws(PosixError) {
@@ -51,7 +51,7 @@ extension Server {
         }
     }
 
-    /// Sends an answer, and ends the connection behind it.
+    /// Sends a response and then closes the connection.
     func answer(_ request: WebRequestID, _ response: HTTPResponse) {
         guard var connection = web[request], connection.output == nil else { return }
         let output = ByteBuffer(capacity: 1024)
@@ -74,13 +74,13 @@ extension Server {
         }
     }
 
-    /// The connection is over, or nothing more of it is reported.
+    /// Removes a connection for which no more events will be reported.
     func forget(_ request: WebRequestID) {
         guard let connection = web.removeValue(forKey: request) else { return }
         setOwner(of: connection.socket, .none)
     }
 
-    /// Ends connections whose request does not come, or whose answer is not taken.
+    /// Closes connections that are too slow to send their request or read their response.
     func expireWeb() {
         for (request, connection) in web.ordered(by: { $0.key < $1.key }) where connection.deadline <= now.instant {
             if !connection.isAsked {

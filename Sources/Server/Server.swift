@@ -1,33 +1,35 @@
 // Server: the event loop of kvd.
 //
-// Owns the sockets of clients and peers, and the operator's log on stderr. It drives a `Node`, which does no I/O: it turns what the kernel
-// reports into `NodeEvent`s and carries out `NodeEffects`, with the disk, clocks and threads of `Posix`. It never decides anything about the
+// Owns the client and peer sockets and the log on stderr. It drives a `Node`, which does no I/O: it turns kernel events into
+// `NodeEvent`s and executes `NodeEffects`, using the disk, clocks and threads of `Posix`. It makes no decisions about the
 // protocol, consensus or data.
 //
-// Start here (what a turn is), then `NetworkBackend` and `SocketBackend`. Security/ has TLS and the proof of membership, from `SecureBackend` on.
+// Start here, then read `NetworkBackend` and `SocketBackend`. TLS and peer authentication are in Security/, starting at
+// `SecureBackend`.
 
 import Base
 import Node
 import Posix
 import Storage
 
-/// Drives a node: turns what the kernel reports into events and carries out effects.
+/// Drives a node: turns kernel events into node events and executes the node's effects.
 ///
-/// A turn:
-/// 1. wait until something happens, the node's next deadline at the latest;
-/// 2. finished disk work, then all that the sockets have, goes to the node as events, then `turnEnded`;
-/// 3. peers' output is sent, then clients' output, one write each;
-/// 4. disk work begins; on a fast disk the log write is done here;
-/// 5. connections are closed, peers dialled;
-/// 6. what the log write made durable goes to the node at once, and steps 3 to 5 follow for it.
+/// One iteration of the event loop is a turn:
+/// 1. wait for events, at most until the node's next deadline;
+/// 2. deliver finished disk operations, then socket events, then `turnEnded`;
+/// 3. send the peers' output, then the clients' output, with one write each;
+/// 4. start disk operations; an inline log write completes here;
+/// 5. close connections and dial peers;
+/// 6. if the log write has completed, deliver that immediately and repeat steps 3 to 5.
 ///
-/// One thread. Everything that blocks longer than a log write on a fast disk runs on threads of `DiskQueue` and `Resolver`.
+/// Single-threaded. Anything that blocks for longer than a log write on a fast disk runs on the threads of `DiskQueue` and
+/// `Resolver`.
 package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: NetworkSink {
     let options: ServerOptions
-    /// Clients at most, as the operator has it now.
+    /// The current client limit, which CONFIG SET can lower.
     var clientsMax: Int
     let backend: Backend
-    /// The same, where it is a `SecureBackend`.
+    /// `backend`, if it is a `SecureBackend`.
     let secure: (any SecureNetwork)?
     let handler: Handler
     let disk: DiskQueue
@@ -37,50 +39,50 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
 
     var now: Now
     var effects = NodeEffects()
-    /// Events that came up while effects were carried out; the first of the next turn.
+    /// Events that arose while effects were executed. They are delivered first in the next turn.
     var carried: [NodeEvent] = []
-    /// Who owns the socket in each place of the back end.
+    /// The owner of each socket, by its slot in the backend.
     var owners: [SocketOwner] = []
     var clients = NumberMap<SocketID>()
     var peers: [PeerLinkID: SocketID] = [:]
     var lastClient: UInt64 = 0
     var lastPeer: UInt64 = 0
-    /// Those who look at the node with HTTP (`Server+Web`).
+    /// HTTP connections (`Server+Web`).
     var web: [WebRequestID: WebConnection] = [:]
     var lastWeb: UInt64 = 0
-    /// Clients that are closed when their output has left, and when we stop waiting for that.
+    /// Clients to close once their output is sent, with the deadline for that.
     var closing: [ConnectionID: Instant] = [:]
-    /// Clients of which the node wants to know when their output has left, and up to where (`ByteBuffer.passed`).
+    /// Clients for which the node waits until the output is sent up to a position (`ByteBuffer.passed`).
     var awaited: [ConnectionID: Int] = [:]
-    /// Those of them whose output has to arrive (`NodeEffects.awaitArrival`).
+    /// The subset of `awaited` whose output must also be acknowledged by the remote kernel (`NodeEffects.awaitArrival`).
     var arriving: Set<ConnectionID> = []
-    /// Of these, the ones to which all was sent.
+    /// The subset of `arriving` whose output is sent but not yet acknowledged.
     var unproven: Set<ConnectionID> = []
     var dialler: Dialler
-    /// Made for the first script (`Server+Pulses`).
+    /// Sends busy keepalives. Created for the first script (`Server+Pulses`).
     var pacemaker: Pacemaker?
-    /// The last turn took so long that pulses were sent.
+    /// The last turn took so long that busy keepalives were sent.
     var wasHeldUp = false
-    /// What has to leave on a link before the node's output: what that held when pulses began, and pulses.
+    /// Bytes to send on a link before the node's own output: what was unsent when the keepalives began, and the keepalives.
     var outputAhead: [PeerLinkID: ByteBuffer] = [:]
     var signalsSeen = 0
-    /// When an orderly shutdown has to be done.
+    /// The deadline of a graceful shutdown.
     var shutdownDeadline = Instant.never
     var end: ServerEnd?
     var refusedSinceReport = 0
     var lastRefusalReport: Instant?
     private var isFirstTurn = true
-    /// Turns in a row that did not wait and in which nothing came up.
+    /// Consecutive turns that neither waited nor had any event.
     private var emptyTurns = 0
-    /// When the process's own figures are read again.
+    /// When the process statistics are next updated.
     private var nextProcessUpdate: Instant
-    /// When the node is told next what room the disk has.
+    /// When free disk space and memory are next reported to the node.
     private var nextRoomUpdate: Instant
     private let memoryLimits: MemoryLimits
 
-    /// A server that does not listen yet.
+    /// Creates a server that is not listening yet.
     ///
-    /// - Parameter effects: what the node wanted while it recovered; carried out first.
+    /// - Parameter effects: the effects of the node's recovery, which are executed first.
     /// - Throws: `system`.
     package init(
         options: ServerOptions, backend: Backend, handler: Handler, disk: DiskQueue, signals: SignalInbox?, logger: Logger,
@@ -106,21 +108,21 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
     }
 
-    /// Begins to accept clients.
+    /// Starts accepting clients.
     ///
     /// - Throws: `listen`, `system`.
     package func listenForClients(on socket: BoundSocket) throws(PosixError) {
         try backend.listen(on: socket, purpose: Purpose.clients)
     }
 
-    /// Begins to accept peers.
+    /// Starts accepting peers.
     ///
     /// - Throws: `listen`, `system`.
     package func listenForPeers(on socket: BoundSocket) throws(PosixError) {
         try backend.listen(on: socket, purpose: Purpose.peers)
     }
 
-    /// Turns until the node has shut down, a second signal comes, or the disk fails.
+    /// Runs turns until the node has shut down, a second signal arrives, or the disk fails.
     package func run() -> ServerEnd {
         while true {
             do throws(ServerEnd) {
@@ -132,12 +134,11 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
     }
 
-    /// One turn.
     func turn() throws(ServerEnd) {
         let asked = SystemClock.instant()
         let wake = wakeTime
         do throws(PosixError) {
-            // A node that asks for turn after turn in which nothing happens has a bug, but one that must not cost a whole core.
+            // A node that keeps requesting empty turns has a bug. Throttle it, so that the bug does not cost a whole core.
             let isIdling = emptyTurns >= options.emptyTurnsMax
             var until = isIdling ? max(wake, asked + .milliseconds(1)) : wake
             if wake > asked, handler.clientsCanWait {
@@ -160,8 +161,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             expire()
             endTurn()
             try carryOut()
-            // What the log write of this turn made durable does not wait for the next one. But after a long turn the peers are heard first, before any
-            // timeout is judged.
+            // Deliver a completed log write without waiting for the next turn. After a long turn, however, read from the peers
+            // first, so that no timeout fires spuriously.
             if !wasHeldUp, try deliverFinished() {
                 endTurn()
                 try carryOut()
@@ -172,9 +173,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         statistics.turnTime.record(SystemClock.instant() - start)
     }
 
-    /// When the next turn has to begin at the latest.
+    /// The latest time at which the next turn must start.
     private var wakeTime: Instant {
-        // What the node wanted while it recovered waits for nothing.
+        // The first turn executes the effects of recovery immediately.
         if isFirstTurn || !carried.isEmpty || disk.hasFinished { return now.instant }
         var wake = min(handler.nextDeadline, dialler.nextDeadline, shutdownDeadline)
         for deadline in closing.values { wake = min(wake, deadline) }
@@ -186,7 +187,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     @inline(__always)
     func deliver(_ event: NodeEvent) { handler.handle(event, now: now, into: &effects) }
 
-    /// Hands finished disk work to the node. False when there was none.
+    /// Delivers finished disk operations to the node. False if there were none.
     private func deliverFinished() throws(DiskFailure) -> Bool {
         let finished = try disk.takeFinished()
         if finished.isEmpty { return false }
@@ -203,7 +204,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         return true
     }
 
-    /// Begins a turn: what is known before the sockets are asked goes first.
+    /// Starts a turn: delivers disk completions and carried-over events before any socket event.
     package func woke() {
         now = SystemClock.now()
         do throws(DiskFailure) {
@@ -221,7 +222,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         switch purpose {
         case Purpose.signals: takeSignals()
         case Purpose.resolver: takeAnswers()
-        // The disk's reports are taken in `woke`: this only ends the wait.
+        // Disk completions are handled in `woke`; this notification only ends the wait.
         default: break
         }
     }
@@ -239,7 +240,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
     }
 
-    /// SIGHUP ends nothing: a node outlives the terminal that it was started from, and log files and certificates are changed while it runs.
+    /// SIGHUP does not stop the node, which must outlive its terminal. It reopens the log file and reloads the certificates.
     private func hungUp() {
         defer { secure?.reload() }
         do throws(PosixError) {
@@ -256,7 +257,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         deliver(.memory(sample))
     }
 
-    /// Ends what is overdue: clients that do not take their last output, dials that wait for a name, a shutdown that hangs.
+    /// Takes the periodic measurements and handles timeouts of closing clients, HTTP requests, DNS lookups and the shutdown.
     private func expire() {
         if now.instant >= nextProcessUpdate {
             ProcessInformation.update(statistics)
@@ -287,61 +288,61 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     }
 }
 
-/// How a server came to its end.
+/// Why the server stopped.
 package enum ServerEnd: Error, Equatable {
-    /// The node shut down in order and gave this exit code.
+    /// The node shut down gracefully with this exit code.
     case finished(code: Int32)
-    /// A second signal came before the node was done.
+    /// A second signal arrived during the shutdown.
     case interrupted
-    /// The node was not done in time.
+    /// The graceful shutdown timed out.
     case shutdownTimedOut
-    /// A disk step failed.
+    /// A disk operation failed.
     case diskFailed(DiskFailure)
-    /// The loop itself failed.
+    /// The event loop itself failed.
     case failed(PosixError)
 }
 
 /// Limits and addresses of a server.
 package struct ServerOptions: Sendable {
-    /// Client connections at most.
+    /// Maximum number of client connections.
     package var clientsMax = 10_000
-    /// A limit on the resident size in the place of those that the system sets.
+    /// A limit on the resident size that replaces the system's limits.
     package var memoryLimitBytes: Int?
-    /// Connections on the peer port at most. A cluster needs one or two per peer; the rest is room for restarts.
+    /// Maximum number of connections on the peer port. A cluster needs one or two per peer; the rest allows for restarts.
     package var peersMax = 64
-    /// Connections of HTTP at most. Each is for one request.
+    /// Maximum number of HTTP connections. Each serves one request.
     package var webMax = 32
-    /// How long the head of a request may take, and then its answer.
+    /// Timeouts for receiving the request head and for sending the response.
     package var webRequestTime = Nanoseconds.milliseconds(5_000)
     package var webAnswerTime = Nanoseconds.milliseconds(10_000)
     /// Addresses of the other nodes.
     package var peers: [NodeID: HostAndPort] = [:]
-    /// Finds the addresses of their names, anew for each dial.
+    /// Resolves a peer's host name, again for each dial.
     package var lookUp: LookUp = { (name) throws(PosixError) in try SocketAddress.all(of: name) }
-    /// How long dialling a peer may take, the name's resolution included.
+    /// Timeout for dialling a peer, including the DNS lookup.
     package var dialTime = Nanoseconds.milliseconds(2000)
-    /// How long one address may take of it. The kernel's second try comes after a second: a node that could not be reached a moment ago is
-    /// reached sooner by dialling again.
+    /// Timeout for connecting to one address. The kernel retransmits a SYN only after a second, so redialling reaches a recovered
+    /// node sooner.
     package var connectTime = Nanoseconds.milliseconds(600)
-    /// How long a connection that is closed after its output may take to accept that output.
+    /// How long a closing connection may take to accept its remaining output.
     package var lingerTime = Nanoseconds.milliseconds(5000)
-    /// How often it is looked whether output has arrived whose arrival matters.
+    /// Polling interval for output that must be acknowledged by the remote kernel.
     package var arrivalPoll = Nanoseconds.milliseconds(2)
-    /// How long a connection is kept half open after that, for the other end to read.
+    /// How long a closed connection stays half open, so that the remote end can finish reading.
     package var drainTime = Nanoseconds.milliseconds(1000)
-    /// How long an orderly shutdown may take.
+    /// Timeout of a graceful shutdown.
     package var shutdownTime = Nanoseconds.milliseconds(10_000)
-    /// How long clients' input stays unread at most while the node says that it can wait.
+    /// The longest time that client polling is deferred while the node allows it.
     package var dozeTime = Nanoseconds.milliseconds(1)
-    /// How often pulses are sent, and for how long: a node whose turn takes longer may hang, and had better be replaced.
+    /// The interval and maximum duration of busy keepalives. A node whose turn takes longer may be hung and should be replaced as
+    /// leader.
     package var pulseInterval = Nanoseconds.milliseconds(25)
     package var pulseTimeMax = Nanoseconds.milliseconds(30_000)
-    /// So many turns in a row may do nothing before the loop slows down.
+    /// The number of consecutive empty turns after which the loop is throttled.
     package var emptyTurnsMax = 10_000
     package init() {}
 }
 
-/// Who a socket belongs to.
 enum SocketOwner: Equatable {
     case none
     case client(ConnectionID, isClosing: Bool)
@@ -350,7 +351,7 @@ enum SocketOwner: Equatable {
     case web(WebRequestID)
 }
 
-/// What the sockets are for.
+/// The server's tags for listeners and notification descriptors.
 enum Purpose {
     static let clients = SocketPurpose(1)
     static let peers = SocketPurpose(2)
@@ -358,6 +359,6 @@ enum Purpose {
     static let disk = SocketPurpose(4)
     static let resolver = SocketPurpose(5)
     static let web = SocketPurpose(6)
-    /// Known to `SecureBackend` alone, which reports them as `clients`.
+    /// Used only inside `SecureBackend`, which reports these connections as `clients`.
     static let plainClients = SocketPurpose(7)
 }

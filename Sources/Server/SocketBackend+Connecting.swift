@@ -9,7 +9,7 @@ extension SocketBackend {
 
     package func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError) {
         let descriptor = try socket.listen(backlog: options.backlog)
-        // Level-triggered: what a turn does not accept is announced again.
+        // Level-triggered, so that connections not accepted in one turn are reported again.
         _ = try add(descriptor, role: .listener, purpose: purpose, bits: coracle_epollin())
     }
 
@@ -18,7 +18,7 @@ extension SocketBackend {
         _ = try add(descriptor, role: .notifier, purpose: purpose, bits: coracle_epollin() | coracle_epollet())
     }
 
-    /// Accepts what waits, up to a turn's share.
+    /// Accepts pending connections, up to the limit per turn.
     func accept<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .listener, "only listeners accept")
         if slots[index].deadline != .never { return }
@@ -34,7 +34,7 @@ extension SocketBackend {
             }
             switch coracle_errno() {
             case EAGAIN: return
-            // The connection went away before it was accepted, or a network error of its own (accept(2)).
+            // The connection closed before it was accepted, or had a network error of its own (accept(2)).
             case EINTR, ECONNABORTED, EPROTO, ENETDOWN, ENOPROTOOPT, EHOSTDOWN, ENONET, EHOSTUNREACH, EOPNOTSUPP, ENETUNREACH:
                 continue
             case EMFILE, ENFILE:
@@ -50,7 +50,7 @@ extension SocketBackend {
         }
     }
 
-    /// Takes a connection in, or refuses it with the owner's words.
+    /// Registers a connection, or refuses it with the sink's message.
     private func admit<Sink: NetworkSink>(
         _ descriptor: Int32, address: SocketAddress, purpose: SocketPurpose, sink: Sink
     ) {
@@ -95,7 +95,8 @@ extension SocketBackend {
         return nil
     }
 
-    /// No descriptor is left: gives up the reserve to tell the next connection so. False when even that can't be done.
+    /// Out of descriptors: closes the reserve descriptor in order to accept and refuse the next connection. False if that fails
+    /// too.
     private func refuseWithReserve<Sink: NetworkSink>(_ listener: Int32, purpose: SocketPurpose, sink: Sink) -> Bool {
         statistics.acceptErrors += 1
         if reserve < 0 { return false }
@@ -108,18 +109,18 @@ extension SocketBackend {
     }
 
     private func refuse(_ descriptor: Int32, _ words: StaticString) {
-        // Best effort: a connection that takes no byte just sees its end.
+        // Best effort: if the send fails, the client just sees the connection close.
         _ = Glibc.send(descriptor, words.utf8Start, words.utf8CodeUnitCount, coracle_msg_nosignal())
         Glibc.close(descriptor)
     }
 
-    /// Lets a listener rest: the kernel is short of something, and asking again at once would only spin.
+    /// Pauses a listener. The kernel is short of resources, and retrying immediately would only spin.
     private func rest(_ index: Int) {
         setEvents(index, 0)
         setDeadline(index, SystemClock.instant() + options.acceptRest)
     }
 
-    /// Wakes a listener whose rest is over.
+    /// Resumes a paused listener.
     func endRest(_ index: Int) { setEvents(index, coracle_epollin()) }
 
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
@@ -135,13 +136,13 @@ extension SocketBackend {
             Glibc.close(descriptor)
             throw .system(operation: "connect to \(address.text)", code: code)
         }
-        // A connection that is open already gets its edge from the registration.
+        // If the connection is already established, registering it produces the edge.
         let socket = try add(descriptor, role: .dialling, purpose: SocketPurpose(0), bits: streamBits)
         if let index = index(of: socket) { setDeadline(index, deadline) }
         return socket
     }
 
-    /// The kernel has an answer for a dialled socket.
+    /// Handles the result of a non-blocking connect.
     func finishDialling<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .dialling, "only a dialled socket is finished")
         let descriptor = slots[index].descriptor
@@ -149,11 +150,11 @@ extension SocketBackend {
             end(index, reason: reason, sink: sink)
             return
         }
-        // No error and no peer: the event came too early.
+        // No error and no peer address: the event was premature.
         let (result, other) = SocketAddress.filled { getpeername(descriptor, $0, $1) }
         if result != 0 { return }
-        // TCP connects a socket to itself when it dials a port of its own machine that nobody listens on and the kernel
-        // happens to give it that same port (RFC 9293, simultaneous open).
+        // A socket connects to itself if it dials a local port with no listener and the kernel happens to assign it that same
+        // port (RFC 9293, simultaneous open).
         if SocketAddress.local(of: descriptor).text == other.text {
             end(index, reason: "nothing is listening on that port", sink: sink)
             return
@@ -161,7 +162,7 @@ extension SocketBackend {
         slots[index].role = .open
         slots[index].deadline = .never
         sink.connected(id(index))
-        // Bytes may have come with the same edge.
+        // Data may have arrived with the same edge.
         if slots[index].role == .open { resume(index) }
     }
 }

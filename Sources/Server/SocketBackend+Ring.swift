@@ -3,7 +3,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// How a back end asks the kernel.
+/// The kernel interface that a backend uses.
 package enum NetworkMode: String, CaseIterable, Sendable {
     /// io_uring where it can be set up, else epoll.
     case auto
@@ -11,37 +11,41 @@ package enum NetworkMode: String, CaseIterable, Sendable {
     case epoll
 }
 
-/// With io_uring: one system call receives from all busy connections and waits, and one sends all replies (docs/decisions/0056-io-uring.md).
+/// The io_uring path: one system call waits and receives from all busy connections, and one sends all replies
+/// (docs/decisions/0056-io-uring.md).
 ///
-/// A connection moves to the ring after a short read, and back to epoll whenever its multishot receive ends: when it is paused, closes, sends more than its
-/// share, or finds no buffer. So all that is rare has one implementation. The ring watches the epoll descriptor.
+/// A connection moves to the ring after a short read. It returns to epoll whenever its multishot receive ends: when it is paused,
+/// closes, exceeds its share of a turn, or finds no buffer. Rare cases therefore have only one implementation. The ring watches
+/// the epoll descriptor.
 extension SocketBackend {
-    /// Who receives for a connection.
+    /// The mechanism that receives for a connection.
     enum Receiver: UInt8 {
         case epoll, ring
-        /// The ring, until the last completion of the cancelled receive. Nobody else reads meanwhile: bytes keep their order.
+        /// Still the ring, until the last completion of the cancelled receive. Epoll must not read meanwhile, or bytes could be
+        /// reordered.
         case leavingRing
     }
 
-    /// What a request is for. A receive has its socket's id; no slot has the indexes in the low halves of these.
+    /// Tags of requests other than receives, which are tagged with their socket's id. The low halves of these are never slot
+    /// indexes.
     private enum Tag {
         static let epoll: UInt64 = 0xFFFF_FFFF
         static let cancellation: UInt64 = 0xFFFF_FFFE
-        /// The high half is the place in `queuedSends`.
+        /// The high half is the index in `queuedSends`.
         static let send: UInt64 = 0xFFFF_FFFD
     }
 
-    /// Waits, and gathers completions; whether epoll has events, too.
+    /// Waits and collects completions. Returns whether epoll also has events.
     func wait(on ring: Ring, _ timeout: Nanoseconds?) -> Bool {
         if !isEpollWatched { ring.poll(epoll, tag: Tag.epoll) }
         isEpollWatched = true
         ring.wait(receipts.isEmpty ? timeout : Nanoseconds(0))
-        // The kernel does some twenty receives in one call, and leaves the others to the next.
+        // The kernel completes about twenty receives per call and leaves the rest for the next.
         while gather(ring) >= 16 && receipts.count < Ring.bufferCount / 2 { ring.wait(Nanoseconds(0)) }
         return !isEpollWatched
     }
 
-    /// Takes all completions, and says how many. What was received is kept for `report`.
+    /// Drains the completion queue and returns the count. Completed receives are kept for `report`.
     @discardableResult
     private func gather(_ ring: Ring) -> Int {
         var count = 0
@@ -85,7 +89,7 @@ extension SocketBackend {
         receipts += later
     }
 
-    /// Lets the ring receive for a connection that has nothing unread.
+    /// Moves a connection with no unread bytes to the ring.
     func enterRing(_ index: Int) {
         guard let ring, slots[index].role == .open, slots[index].isReading else { return }
         check(slots[index].receiver == .epoll, "a connection has one receive at a time")
@@ -94,12 +98,12 @@ extension SocketBackend {
         ring.receive(slots[index].descriptor, tag: id(index).packed)
     }
 
-    /// Ends the ring's receive, which would outlive the descriptor and keep the connection open.
+    /// Cancels the ring's receive, which would otherwise outlive the descriptor and keep the connection open.
     func leaveRing(_ index: Int) {
         guard let ring, slots[index].receiver == .ring else { return }
         slots[index].receiver = .leavingRing
         ring.cancel(id(index).packed, tag: Tag.cancellation)
-        // At once: a receive that is not submitted yet names a descriptor that may be another connection's by then.
+        // Submit now: an unsubmitted receive refers to a descriptor number that another connection may reuse.
         ring.submit()
     }
 
@@ -109,7 +113,7 @@ extension SocketBackend {
         if code > 0 && code != ENOBUFS && code != ECANCELED && slots[index].role == .open {
             return end(index, reason: errorText(code), sink: sink)
         }
-        // What is there already, the end included, comes as an event of the next turn.
+        // Pending input, including the end of the stream, is reported as an event in the next turn.
         setEvents(index, streamBits)
     }
 
@@ -129,7 +133,7 @@ extension SocketBackend {
         guard let ring, sendsUnderWay > 0 else { return }
         ring.submit()
         gather(ring)
-        // No send waits for its socket; but a completion may wait for room in its queue.
+        // Sends never block, but a completion may be delayed while the completion queue is full.
         while sendsUnderWay > 0 {
             ring.wait(nil)
             gather(ring)
@@ -137,7 +141,7 @@ extension SocketBackend {
         queuedSends.removeAll(keepingCapacity: true)
     }
 
-    /// What did not leave is the business of `send`, which meets the same full or broken socket.
+    /// Unsent bytes and errors are left to `send`, which finds the same full or broken socket.
     private func finishSend(_ place: Int, _ count: Int) {
         let (index, buffer) = queuedSends[place]
         check(slots[index].isSending, "a send ends once")

@@ -5,7 +5,7 @@ import Posix
 
 /// Reading, writing and closing.
 extension SocketBackend {
-    /// Reads what the kernel has, up to the connection's share of a turn.
+    /// Reads the available bytes, up to the connection's share of a turn.
     func read<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .open && slots[index].isReading, "only an open connection that wants bytes is read")
         if slots[index].receiver != .epoll { return }
@@ -20,7 +20,7 @@ extension SocketBackend {
                 statistics.bytesRead += UInt64(count)
                 sink.received(socket, ByteView(start: readBuffer, count: count))
                 if count < options.readBytes {
-                    // The end is taken up in the next turn, when the replies to these bytes have left.
+                    // The end of the stream is handled in the next turn, after the replies to these bytes have been sent.
                     if self.index(of: socket) == nil { return }
                     if slots[index].isEnding { resume(index) } else if total < Ring.bufferBytes { enterRing(index) }
                     return
@@ -46,7 +46,7 @@ extension SocketBackend {
         }
     }
 
-    /// Closes a connection that ended by itself and reports it.
+    /// Closes a connection that the remote end closed or that failed, and reports it.
     func end<Sink: NetworkSink>(_ index: Int, reason: String?, sink: Sink) {
         let socket = id(index)
         release(index)
@@ -55,7 +55,7 @@ extension SocketBackend {
 
     package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
         guard let index = index(of: socket), slots[index].role == .open else { return .broken(reason: "not connected") }
-        // A socket that was full gets an edge when it has room; trying before is a wasted call.
+        // A full socket gets an edge when it becomes writable; trying earlier wastes a system call.
         if slots[index].isBlocked { return .blocked }
         while !buffer.isEmpty {
             let view = buffer.view
@@ -65,7 +65,7 @@ extension SocketBackend {
                 statistics.bytesWritten += UInt64(count)
                 buffer.consume(count)
                 if count == view.count { break }
-                // A short write means that the socket's buffer is full; room makes an edge (epoll(7)).
+                // A short write means that the socket's buffer is full. An edge follows when it drains (epoll(7)).
                 statistics.shortWrites += 1
                 slots[index].isBlocked = true
                 return .blocked
@@ -84,7 +84,7 @@ extension SocketBackend {
 
     package func interject(_ socket: SocketID, from buffer: ByteBuffer) {
         guard let index = index(of: socket), slots[index].role == .open else { return }
-        // Nothing is counted or closed: figures and ring are the owner's thread's.
+        // Counts and closes nothing: the statistics and the ring belong to the owner's thread.
         buffer.consume(max(0, Glibc.send(slots[index].descriptor, buffer.view.start, buffer.count, coracle_msg_nosignal())))
     }
 
@@ -97,7 +97,7 @@ extension SocketBackend {
 
     package func unacknowledgedBytes(_ socket: SocketID) -> Int? {
         guard let index = index(of: socket), slots[index].role == .open else { return nil }
-        // SIOCOUTQ, by its other name (tcp(7)): bytes that are not acknowledged. What a reset threw away stays counted.
+        // TIOCOUTQ equals SIOCOUTQ (tcp(7)): the unacknowledged bytes. Bytes that a reset discarded are still counted.
         var count: Int32 = 0
         return ioctl(slots[index].descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : nil
     }
@@ -106,7 +106,7 @@ extension SocketBackend {
         guard let index = index(of: socket), slots[index].role == .open, slots[index].isReading != enabled else { return }
         slots[index].isReading = enabled
         if enabled {
-            // Edges may have been passed over meanwhile.
+            // Edges may have been ignored while reading was paused.
             resume(index)
         } else {
             leaveRing(index)
@@ -129,10 +129,10 @@ extension SocketBackend {
         discard(index)
     }
 
-    /// Reads and forgets; closes when the other end has closed.
+    /// Reads and discards input, and closes once the remote end has closed.
     func discard(_ index: Int) {
         check(slots[index].role == .closing, "only a closing connection's bytes are thrown away")
-        // Bounded: an end that goes on sending is cut off at the deadline, without being read for ever.
+        // Bounded, so that a remote end that keeps sending can't hold the loop. It is cut off at the deadline.
         for _ in 0..<4 {
             let count = recv(slots[index].descriptor, readBuffer, options.readBytes, 0)
             statistics.reads += 1
@@ -144,7 +144,7 @@ extension SocketBackend {
         }
     }
 
-    /// Why a socket broke, in words; nil when it simply ended.
+    /// The socket's pending error as text; nil if there is none.
     func socketError(_ descriptor: Int32) -> String? {
         var code: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)

@@ -4,30 +4,30 @@ import Glibc
 import Node
 import Posix
 
-/// Sockets by epoll, edge-triggered: each is registered once, and neither a short write nor a paused reader costs another
-/// system call. A read that fills less than the buffer has emptied the socket (epoll(7)), so there is one `recv` per
-/// readable connection and turn.
+/// Sockets with edge-triggered epoll. Each is registered once, so neither a short write nor a paused reader costs another system
+/// call. A read that does not fill the buffer has drained the socket (epoll(7)), so there is one `recv` per readable connection
+/// and turn.
 ///
-/// An edge comes only once. So what is known to be unfinished, because a connection used up its share of the turn, or hung
-/// up behind bytes that were delivered, is kept in `unfinished` and taken up in the next turn without waiting.
+/// An edge is reported only once. A connection that used up its share of the turn, or that hung up after the bytes just
+/// delivered, is therefore kept in `unfinished` and read again in the next turn without waiting.
 ///
-/// Where io_uring can be had, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
+/// Where io_uring is available, it takes over the receives and sends of busy connections (`SocketBackend+Ring`).
 package final class SocketBackend: NetworkBackend {
-    /// Sizes and times of a back end.
+    /// Sizes and timeouts.
     package struct Options: Sendable {
         /// Whether io_uring is used.
         package var mode: NetworkMode
         /// Bytes read at once; one buffer serves all connections.
         package var readBytes = 64 << 10
-        /// Bytes read from one connection in one turn, about.
+        /// Approximate limit on the bytes read from one connection in one turn.
         package var turnBytesMax = 1 << 20
         /// Events taken from the kernel in one turn.
         package var eventsMax = 4096
         /// Connections accepted in one turn.
         package var acceptsMax = 256
-        /// Connections that wait to be accepted, at most (as Redis's `tcp-backlog`).
+        /// The listen backlog (Redis's `tcp-backlog`).
         package var backlog: Int32 = 511
-        /// How long a listener rests when the kernel can't give a connection (no memory, no descriptors at all).
+        /// How long a listener pauses when accept fails for lack of memory or descriptors.
         package var acceptRest = Nanoseconds.milliseconds(100)
         /// Descriptors from this number up are reserved for files (`DescriptorBudget`).
         package var descriptorCeiling: Int32
@@ -48,22 +48,22 @@ package final class SocketBackend: NetworkBackend {
         var generation: UInt32 = 0
         var role = Role.free
         var purpose = SocketPurpose(0)
-        /// The owner wants bytes.
+        /// False while the owner has paused reading.
         var isReading = true
-        /// It stands in `unfinished`.
+        /// The slot is in `unfinished`.
         var isQueued = false
-        /// The other end has ended its sending side: behind the bytes that are left comes the end, and no edge with it.
+        /// The remote end has closed its sending side. The end of the stream follows the remaining bytes, without another edge.
         var isEnding = false
         /// The turn in which it was last read.
         var turn: UInt64 = 0
-        /// What the ring received in it.
+        /// Bytes that the ring received in that turn.
         var turnBytes = 0
         var receiver = Receiver.epoll
-        /// It stands in `queuedSends`.
+        /// The slot is in `queuedSends`.
         var isSending = false
-        /// A send was cut short: the owner is told when there is room.
+        /// A send was short; the owner is notified when the socket is writable.
         var isBlocked = false
-        /// When dialling, closing or a listener's rest ends.
+        /// When a connect, a graceful close or a listener's pause times out.
         var deadline = Instant.never
     }
 
@@ -72,20 +72,20 @@ package final class SocketBackend: NetworkBackend {
     let epoll: Int32
     var slots: [Slot] = []
     var freeSlots: [Int] = []
-    /// Slots to read from in the next turn, whatever the kernel says.
+    /// Slots to read in the next turn even without an event.
     var unfinished: [SocketID] = []
-    /// Number of the wait that runs.
+    /// The number of the current wait.
     var turn: UInt64 = 0
     /// Slots that have a deadline.
     var timed: [SocketID] = []
-    /// A descriptor held back, to refuse a connection politely when there is no other left.
+    /// A spare descriptor, used to accept and refuse a connection when no other is left.
     var reserve: Int32
     let readBuffer: UnsafeMutableRawPointer
     let events: UnsafeMutablePointer<epoll_event>
-    /// Whether the kernel knows timeouts in nanoseconds.
+    /// Whether the kernel supports timeouts in nanoseconds.
     private var hasNanosecondWait = true
     let ring: Ring?
-    /// Whether the ring will tell when epoll has events.
+    /// Whether the ring is polling the epoll descriptor.
     var isEpollWatched = false
     /// Completions of receives that are not reported yet.
     var receipts: [Ring.Completion] = []
@@ -94,7 +94,7 @@ package final class SocketBackend: NetworkBackend {
     /// Reused by `doze`.
     private var heeded: [pollfd] = []
 
-    /// An empty back end.
+    /// Creates a backend with no sockets.
     ///
     /// - Throws: `system`.
     package init(options: Options = Options(), statistics: DriverStatistics) throws(PosixError) {
@@ -144,7 +144,7 @@ package final class SocketBackend: NetworkBackend {
         }
         for socket in carried {
             guard let index = index(of: socket), slots[index].role == .open else { continue }
-            // What an event had read in this turn already is queued again if it is still unfinished.
+            // A socket that was already read in this turn has been queued again if it is still unfinished.
             if slots[index].isReading && slots[index].turn != turn { read(index, sink: sink) }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
@@ -153,7 +153,7 @@ package final class SocketBackend: NetworkBackend {
 
     package func doze(for span: Nanoseconds, heeding sockets: some Sequence<SocketID>, and descriptor: Int32) {
         if !unfinished.isEmpty || !receipts.isEmpty { return }
-        // The ring receives only while it is entered, so a socket's bytes are still there to be seen.
+        // The ring receives only inside a system call on it, so poll still sees a socket's pending bytes.
         heeded.clear()
         heeded.append(pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0))
         for socket in sockets {
@@ -165,7 +165,7 @@ package final class SocketBackend: NetworkBackend {
         guard coracle_poll_nanoseconds(&heeded, Int32(heeded.count), Int64(span.rawValue)) > 0, heeded[0].revents != 0 else {
             return
         }
-        // epoll goes by its edges and never reads it; unread it would end every doze at once.
+        // Edge-triggered epoll never reads the counter. Reset it, or every later sleep would end immediately.
         var count: UInt64 = 0
         _ = Glibc.read(descriptor, &count, MemoryLayout<UInt64>.size)
     }
@@ -190,7 +190,7 @@ package final class SocketBackend: NetworkBackend {
         throw .system(operation: "wait for events", code: coracle_errno())
     }
 
-    /// Takes up one event of the kernel.
+    /// Handles one epoll event.
     private func handle<Sink: NetworkSink>(_ socket: SocketID, bits: UInt32, sink: Sink) {
         // An event of a socket that was closed earlier in this turn.
         guard let index = index(of: socket) else { return }
@@ -212,8 +212,8 @@ package final class SocketBackend: NetworkBackend {
             if slots[index].isReading {
                 if bits & coracle_epollin() != 0 || slots[index].isEnding { read(index, sink: sink) }
             } else if isBroken {
-                // Broken both ways it is of no use, whatever it had sent. One that only ended its sending side is read to its
-                // end when reading resumes.
+                // A connection that is closed in both directions is dropped, whatever it has sent. A half-closed one is read to
+                // its end when reading resumes.
                 end(index, reason: socketError(slots[index].descriptor), sink: sink)
             }
         }
@@ -271,7 +271,7 @@ package final class SocketBackend: NetworkBackend {
         freeSlots.append(index)
     }
 
-    /// Has the slot read in the next turn.
+    /// Schedules a read of the slot for the next turn.
     func resume(_ index: Int) {
         if slots[index].isQueued { return }
         slots[index].isQueued = true
@@ -280,7 +280,7 @@ package final class SocketBackend: NetworkBackend {
 
     // MARK: Deadlines
 
-    /// When the next of the back end's own deadlines is.
+    /// The earliest deadline of any slot.
     private var nextDeadline: Instant {
         var earliest = Instant.never
         for socket in timed {
@@ -289,13 +289,12 @@ package final class SocketBackend: NetworkBackend {
         return earliest
     }
 
-    /// Gives the slot a deadline.
     func setDeadline(_ index: Int, _ deadline: Instant) {
         slots[index].deadline = deadline
         timed.append(id(index))
     }
 
-    /// Ends what is overdue.
+    /// Handles the slots whose deadline has passed.
     private func expire<Sink: NetworkSink>(_ now: Instant, sink: Sink) {
         let candidates = timed
         timed.clear()

@@ -1,21 +1,22 @@
 import Base
 import Node
 
-/// What the server drives: `Node`, or a small stand-in in tests. A generic parameter, never an existential.
+/// The object that the server drives: `Node`, or a small substitute in tests. A generic parameter, never an existential.
 package protocol TurnHandler: AnyObject {
-    /// Takes one event. What is to be done is complete after `turnEnded`.
+    /// Handles one event. The effects are complete after `turnEnded`.
     func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects)
-    /// The turn loop wakes then at the latest.
+    /// The latest time at which the next turn must start.
     var nextDeadline: Instant { get }
-    /// Whether clients' input may stay unread for a moment.
+    /// Whether client polling may be deferred for a moment.
     var clientsCanWait: Bool { get }
     /// Whether the free disk space is to be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
-    /// Set by the server; to be called within `turnEnded`, once at most, before work that may take long.
+    /// Set by the server. The handler calls it at most once within `turnEnded`, before work that may take long, to start busy
+    /// keepalives.
     var beginPulses: ((Pulse) -> Void)? { get set }
-    /// A client's output that has not left; nil when the client is not known.
+    /// A client's unsent output; nil for an unknown client.
     func output(of connection: ConnectionID) -> ByteBuffer?
-    /// A peer link's output that has not left; nil when the link is not known.
+    /// A peer link's unsent output; nil for an unknown link.
     func output(of link: PeerLinkID) -> ByteBuffer?
 }
 

@@ -3,9 +3,9 @@ import Glibc
 import Node
 import Posix
 
-/// Files with users or a password. They are small, and read and written in one go.
+/// ACL and password files. They are small, so they are read and written synchronously.
 package enum UsersFile {
-    /// Why one can't be used, for the operator.
+    /// An error message for the operator.
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
 
@@ -26,7 +26,7 @@ package enum UsersFile {
 
     /// All bytes of a regular file.
     package static func read(_ path: String) throws(Failure) -> [UInt8] {
-        // To open a pipe would wait for its writer.
+        // Non-blocking, because opening a FIFO would wait for a writer.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         if descriptor < 0 { throw Failure("read", path) }
         defer { close(descriptor) }
@@ -45,7 +45,7 @@ package enum UsersFile {
         throw Failure("read", path, "it has more than \(AccessOptions.fileBytesMax) bytes")
     }
 
-    /// Afterwards the file is the old one or the new one, which its owner alone can read.
+    /// Replaces the file atomically. Only its owner can read the new file.
     private static func replace(_ path: String, with bytes: [UInt8]) throws(Failure) {
         var temporary = Array((path + ".XXXXXX").utf8CString)
         let descriptor = mkstemp(&temporary)

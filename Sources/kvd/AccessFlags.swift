@@ -4,12 +4,12 @@ import Node
 import Posix
 import Server
 
-/// `yes` or `no`, as Redis's parameters have it.
+/// `yes` or `no`, as in Redis's parameters.
 enum Answer: String, CaseIterable, ArgumentValue {
     case yes, no
 }
 
-/// The options of `kvd` about users. Passwords come from files: everybody on the machine sees a command line.
+/// The access control options of `kvd`. Passwords come from files, because every user of the machine can see a command line.
 enum AccessFlags {
     static let passwordFile = Option<String>(
         "requirepass-file", placeholder: "file",

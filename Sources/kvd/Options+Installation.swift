@@ -1,7 +1,7 @@
 import ArgumentParsing
 import Glibc
 
-/// The configuration file, and the end of the man page.
+/// The configuration file and the last sections of the man page.
 extension Options {
     static let configurationPath = Option<String>(
         "config", placeholder: "file",

@@ -48,7 +48,7 @@ struct ClusterIDText: ArgumentValue {
     var argumentText: String { value.description }
 }
 
-/// ID=HOST:PORT, with commas between them.
+/// A comma-separated list of ID=HOST:PORT.
 struct PeerList: ArgumentValue {
     let addresses: [NodeID: HostAndPort]
     init?(argument: String) {
@@ -80,7 +80,7 @@ struct TimeRange: ArgumentValue {
     var argumentText: String { "\(least)..\(most)" }
 }
 
-/// What `kvd` is told on its command line.
+/// The validated command-line options of `kvd`.
 struct Options: Sendable {
     var node: NodeOptions
     var server = ServerOptions()
@@ -175,7 +175,7 @@ extension Options {
             $0 == "auto" || (32 << 20...1 << 50).contains(parseMemorySize($0) ?? 0) ? nil : "auto, or a size of at least 32mb"
         })
 
-    /// The command line of `kvd`. Its action checks what no single value shows.
+    /// The command line of `kvd`. Its action validates combinations of options.
     static let command = ToolCommand<@Sendable (Values) -> Result<Options, Problem>>(
         "kvd", abstract: "A node of a Coracle cluster: a replicated key-value store that speaks the Redis protocol.",
         discussion: """
@@ -193,7 +193,7 @@ extension Options {
         ] + SecurityFlags.all,
         action: { Options.checked($0) })
 
-    /// Values that don't fit together.
+    /// An invalid combination of options.
     struct Problem: Error {
         var message: String
     }

@@ -5,7 +5,8 @@ import Server
 
 extension SecurityOptions.Mode: ArgumentValue {}
 
-/// The options of `kvd` for TLS and the nodes' secret (docs/guides/encryption.md). To name a file is to require its use, unless a mode says otherwise.
+/// The options for TLS and the peer secret (docs/guides/encryption.md). Giving a file makes its use required, unless a mode
+/// option says otherwise.
 enum SecurityFlags {
     /// Between nodes TLS is always mutual.
     private enum PeerMode: String, CaseIterable, ArgumentValue {
@@ -48,7 +49,7 @@ enum SecurityFlags {
         secretFile, secret,
     ]
 
-    /// - Throws: where something is asked for without its files.
+    /// - Throws: if a mode is enabled without the files that it needs.
     static func options(_ values: Values, cluster: ClusterID, node: NodeID) throws(Options.Problem) -> SecurityOptions {
         func require(_ condition: Bool, _ message: String) throws(Options.Problem) {
             if !condition { throw Options.Problem(message: message) }

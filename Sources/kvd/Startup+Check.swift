@@ -2,9 +2,9 @@ import Posix
 import Server
 import Storage
 
-/// `kvd --check`: what would keep the node from starting, as far as it shows without a change. The node may run meanwhile.
+/// `kvd --check`: finds what would prevent a start, without changing anything. The node may be running meanwhile.
 extension Startup {
-    /// Says what it finds; the process's exit code.
+    /// Prints the findings and returns the exit code.
     func checkOnly() -> Int32 {
         do {
             try checkAddresses()

@@ -5,7 +5,7 @@ import Posix
 import Server
 import Storage
 
-/// Starts a node and runs it to its end.
+/// Starts a node and runs it until it exits.
 struct Startup {
     var options: Options
     let logger: Logger
@@ -14,9 +14,9 @@ struct Startup {
 
     /// Exit code when the node could not start.
     static let failed: Int32 = 1
-    /// Exit code when the disk failed while it ran (EX_IOERR of sysexits.h).
+    /// Exit code when the disk failed at run time (EX_IOERR of sysexits.h).
     static let diskFailed = Node.diskFailed
-    /// Exit code when a second signal ended it (128 and SIGINT, as shells have it).
+    /// Exit code after a second signal (128 + SIGINT, as in shells).
     static let interrupted: Int32 = 130
 
     init(_ options: Options) {
@@ -24,7 +24,7 @@ struct Startup {
         logger = Logger(level: options.logLevel, node: "node \(options.node.id)")
     }
 
-    /// Runs; the process's exit code.
+    /// Runs the node and returns the exit code.
     mutating func run() -> Int32 {
         do {
             let server = try start()
@@ -37,7 +37,7 @@ struct Startup {
         return Startup.failed
     }
 
-    /// Everything that can go wrong before the first client, in an order in which nothing is left behind.
+    /// Performs every step that can fail before the first client connects, ordered so that a failure leaves nothing behind.
     private mutating func start() throws -> NodeServer {
         let signals = try SignalInbox()
         raiseLimits()
@@ -106,7 +106,8 @@ struct Startup {
         )
     }
 
-    /// The members that the node is started with, and those that the cluster began with: the second ones count until the log says something else.
+    /// Returns the members from the command line and the cluster's initial members. The initial ones apply until the log changes
+    /// them.
     private mutating func noteMembers(_ directory: DataDirectory) throws(PosixError) -> (given: MemberList, first: MemberList) {
         let given = options.node.members
         let first = try directory.firstMembers(MemberList(given.map(\.id)))
@@ -137,7 +138,7 @@ struct Startup {
         options.node.limits.clientsMax = fitting
     }
 
-    /// What `INFO` tells of the process.
+    /// Fills in the process details that INFO shows.
     private mutating func describe(_ clients: BoundSocket) {
         options.node.server.processID = ProcessInformation.processID
         options.node.server.executable = ProcessInformation.executable
@@ -146,7 +147,8 @@ struct Startup {
         options.node.server.clientPort = clients.address.port
     }
 
-    /// Recovers. Where files are damaged and the other nodes can be a majority without this one, it begins without them, and gets its state from those.
+    /// Recovers from the data directory. If files are damaged and the other nodes can form a quorum, the node sets the files
+    /// aside and resyncs.
     private mutating func recoverOrRepair(
         _ identity: NodeIdentity, from directory: DataDirectory, into effects: inout NodeEffects
     ) throws(StorageError) -> Node {
@@ -175,7 +177,7 @@ struct Startup {
         return try recover(identity, from: directory, into: &effects)
     }
 
-    /// Recovers, and tells how far it is once that takes longer than a second.
+    /// Recovers, and logs progress if that takes longer than a second.
     private func recover(
         _ identity: NodeIdentity, from directory: DataDirectory, into effects: inout NodeEffects
     ) throws(StorageError) -> Node {
@@ -224,13 +226,13 @@ struct Startup {
     }
 }
 
-/// Tells how far recovery is, once a second.
+/// Logs the progress of recovery once a second.
 final class RecoveryProgress {
     private let step: String
     private let logger: Logger
     private var nextLine: Instant
 
-    /// - Parameter step: what is done with the bytes: "read".
+    /// - Parameter step: the verb for the log line, such as "read".
     init(_ step: String, logger: Logger, start: Instant) {
         self.step = step
         self.logger = logger

@@ -1,5 +1,5 @@
-// kvd: the server's main. Reads the command line, starts a node (`Startup`) and ends with its exit code: 0 after an orderly
-// stop, 1 when it could not start, 64 for wrong options, 74 when the disk failed.
+// kvd: the server's entry point. Parses the command line and runs a node (`Startup`). The exit code is 0 after a graceful
+// shutdown, 1 if the node could not start, 64 for invalid options and 74 after a disk failure.
 
 import ArgumentParsing
 import Posix

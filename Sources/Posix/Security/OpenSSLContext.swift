@@ -12,7 +12,8 @@
             guard let context = SSL_CTX_new(TLS_method()) else { throw .openSSL("can't set up TLS") }
             self.context = context
             try restrict()
-            // The key first: a certificate that does not fit then drops it without an error, and the check below says so.
+            // Load the key first. A mismatched certificate then drops it without an error, and the check below reports the
+            // mismatch.
             if let path = files.key, SSL_CTX_use_PrivateKey_file(context, path, SSL_FILETYPE_PEM) != 1 {
                 throw .openSSL("can't read a key (PEM, without a passphrase) from \(path)")
             }
@@ -33,7 +34,8 @@
 
         deinit { SSL_CTX_free(context) }
 
-        /// The system's configuration may ask for a newer protocol or a higher security level; the ciphers of TLS 1.2 are these.
+        /// The system's configuration may require a newer protocol or a higher security level. The TLS 1.2 ciphers are fixed
+        /// here.
         private func restrict() throws(SecurityError) {
             let oldest = max(Int(TLS1_2_VERSION), SSL_CTX_ctrl(context, SSL_CTRL_GET_MIN_PROTO_VERSION, 0, nil))
             guard SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, oldest, nil) == 1,
@@ -41,15 +43,15 @@
             else { throw .openSSL("can't set up TLS") }
             SSL_CTX_set_security_level(context, max(2, SSL_CTX_get_security_level(context)))
             SSL_CTX_set_options(context, coracle_ssl_options())
-            // No resumption: every connection is judged by the certificates as they are now.
+            // No session resumption: every connection is verified against the current certificates.
             SSL_CTX_set_num_tickets(context, 0)
             SSL_CTX_ctrl(context, SSL_CTRL_SET_SESS_CACHE_MODE, Int(SSL_SESS_CACHE_OFF), nil)
             SSL_CTX_ctrl(context, SSL_CTRL_MODE, Int(SSL_MODE_RELEASE_BUFFERS), nil)
-            // OpenSSL would ask the terminal, and the loop would wait.
+            // OpenSSL would prompt for a passphrase on the terminal and block the event loop.
             SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in -1 }
         }
 
-        /// Valid as long as its whole chain is.
+        /// The certificate, with the validity period of its whole chain.
         var certificate: Certificate? {
             guard var own = SSL_CTX_get0_certificate(context).map({ Certificate(x509: $0) }) else { return nil }
             var index: Int32 = 0
@@ -84,7 +86,7 @@
     }
 
     extension SecurityError {
-        /// What failed, with the first reason in OpenSSL's queue of errors.
+        /// An error that adds the first reason in OpenSSL's error queue to `what`.
         static func openSSL(_ what: String) -> SecurityError {
             let code = ERR_get_error()
             ERR_clear_error()

@@ -39,7 +39,7 @@
         private func expect(_ name: String) throws(SecurityError) {
             if X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 { return }
             SSL_set_hostflags(ssl, UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT))
-            // To OpenSSL an empty name means any.
+            // OpenSSL treats an empty name as matching any certificate.
             if name.isEmpty || SSL_set1_host(ssl, name) != 1 || coracle_set_server_name(ssl, name) != 1 {
                 throw SecurityError("'\(name)' is not a valid certificate name")
             }
@@ -51,7 +51,7 @@
             defer { collectOutput() }
             var rest = bytes
             while !rest.isEmpty && !hasInputEnded {
-                // `SSL_get_error` would take another connection's error for this one's.
+                // `SSL_get_error` would mistake another connection's error for this one's.
                 if ERR_peek_error() != 0 { ERR_clear_error() }
                 let count = min(rest.count, tlsRecordBytesMax)
                 if BIO_write(SSL_get_rbio(ssl), rest.start, Int32(count)) != count { throw failure() }

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// The lines of a file with secrets or a password, without the empty ones; one at least.
+/// The non-empty lines of a file with secrets or a password. There is at least one.
 package func secretLines(of path: String) throws(SecurityError) -> [[UInt8]] {
     let bytesMax = 4096
     guard let file = fopen(path, "re") else { throw SecurityError("can't read \(path): \(errorText(coracle_errno()))") }

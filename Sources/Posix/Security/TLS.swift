@@ -1,6 +1,6 @@
 import Base
 
-/// Why a certificate, a secret or a connection is not accepted, in words for the operator.
+/// Why a certificate, a secret or a connection is rejected, as a message for the operator.
 package struct SecurityError: Error, Equatable, CustomStringConvertible {
     package let description: String
     package init(_ description: String) { self.description = description }
@@ -8,10 +8,10 @@ package struct SecurityError: Error, Equatable, CustomStringConvertible {
 
 /// The PEM files of one side of TLS.
 package struct TLSFiles: Equatable, Sendable {
-    /// Its own certificate with the chain behind it, and its key. A client may have none.
+    /// The certificate followed by its chain, and the private key. Optional for a client.
     package var certificate: String?
     package var key: String?
-    /// Those whose certificates are believed.
+    /// The trusted CA certificates.
     package var authorities: String?
 
     package init(certificate: String?, key: String?, authorities: String?) {
@@ -22,8 +22,8 @@ package struct TLSFiles: Equatable, Sendable {
 
     /// Reads the files.
     ///
-    /// - Parameter trustsSystem: whether the system's authorities count where no file names any.
-    /// - Throws: when a file is of no use, or the program was built without TLS.
+    /// - Parameter trustsSystem: whether to trust the system's CAs if no CA file is given.
+    /// - Throws: if a file is unusable, or the binary was built without TLS.
     package func load(trustsSystem: Bool = false) throws(SecurityError) -> any TLSContext {
         #if TLS
             return try OpenSSLContext(self, trustsSystem: trustsSystem)
@@ -33,46 +33,47 @@ package struct TLSFiles: Equatable, Sendable {
     }
 }
 
-/// Which end of a connection a session is, and what it demands of the other one.
+/// Which end of a connection a session is, and what it requires of the other end.
 package enum TLSRole: Equatable {
     case server(needsCertificate: Bool)
-    /// The server's certificate has to be for this name or IP address.
+    /// The server's certificate must match this host name or IP address.
     case client(serverName: String)
-    /// Both have certificates; whom these name is left to `PeerAdmission`.
+    /// Both ends present certificates; `PeerAdmission` checks the names in them.
     case peer(isDialler: Bool)
 }
 
-/// What a certificate says.
+/// The relevant fields of a certificate.
 package struct Certificate: Sendable {
-    /// The URIs among its alternative names.
+    /// The URIs among its subject alternative names.
     package var names: [String]
     package var notBefore: WallTime
     package var notAfter: WallTime
 }
 
-/// `TLSFiles` as they were when they were read. Sessions outlive it.
+/// Loaded `TLSFiles`. Sessions may outlive it.
 package protocol TLSContext: AnyObject, Sendable {
-    /// This side's own.
+    /// This side's certificate.
     var certificate: Certificate? { get }
-    /// A new session, which appends all that is to be sent to `output`. A client's first message is there at once.
+    /// Creates a session that appends its outgoing bytes to `output`. A client's first message is appended immediately.
     func session(_ role: TLSRole, output: ByteBuffer) throws(SecurityError) -> any TLSSession
 }
 
-/// TLS for one connection, from memory to memory. After an error it is of no use, and its output may have an alert that tells the other side why.
+/// TLS for one connection, without I/O. After an error it is unusable, and its output may hold an alert for the remote end.
 package protocol TLSSession: AnyObject {
     /// The handshake is done.
     var isEstablished: Bool { get }
-    /// The other side has said that it sends nothing more.
+    /// The remote end has sent `close_notify`.
     var hasInputEnded: Bool { get }
-    /// The other side's certificate, verified.
+    /// The remote end's verified certificate.
     var otherCertificate: Certificate? { get }
-    /// Takes bytes of the network, and appends the content of every record that is whole to `plaintext`: none waits inside.
+    /// Takes bytes from the network and appends the content of every complete record to `plaintext`. No complete record stays
+    /// buffered.
     func receive(_ bytes: ByteView, into plaintext: ByteBuffer) throws(SecurityError)
     /// Encrypts 1 to `tlsRecordBytesMax` bytes.
     func seal(_ plaintext: ByteView) throws(SecurityError)
-    /// Says that nothing more is sent.
+    /// Sends `close_notify`.
     func endOutput()
 }
 
-/// Content of one record at most (RFC 8446, 5.1).
+/// The largest plaintext of one record (RFC 8446, 5.1).
 package let tlsRecordBytesMax = 16 << 10

@@ -1,23 +1,23 @@
 import Base
 
-/// An established session, and the records that are on their way to its socket.
+/// An established session and the records that its socket has not accepted yet.
 ///
-/// Bytes stay in their owner's buffer until the kernel has the whole record that carries them, as the other end can read nothing of half a
-/// record. So "consumed" means what it does without TLS: handovers and the limits of output rely on that.
+/// Bytes stay in their owner's buffer until the kernel has the whole record that carries them, because the remote end can't read
+/// a partial record. "Consumed" thus means the same as without TLS; pending deliveries and output limits rely on that.
 package final class TLSStream {
     package let session: any TLSSession
-    /// What the session has written and the socket has not taken.
+    /// Encrypted bytes that the socket has not accepted.
     package let output: ByteBuffer
     /// Bytes at the front of the owner's buffer that are in `output`.
     package private(set) var sealedBytes = 0
-    /// Of each record there: its content's length, and where it ends (`ByteBuffer.passed`).
+    /// For each record in `output`: the length of its plaintext and its end position (`ByteBuffer.passed`).
     private var records = RingBuffer<(bytes: Int, end: Int)>()
-    /// The owner waits to be told of room.
+    /// The owner is waiting for a `writable` event.
     package var isBlocked = false
-    /// The owner knows that nothing more comes.
+    /// The end of the input has been reported to the owner.
     package var isEndReported = false
 
-    /// Encrypted ahead of the socket. With the records' own bytes it fits a buffer of 64 KiB.
+    /// The most plaintext that is encrypted ahead of the socket. With the records' overhead it fits a 64 KiB buffer.
     private static let sealedBytesMax = 3 * tlsRecordBytesMax
 
     package init(_ session: any TLSSession, output: ByteBuffer) {
@@ -25,7 +25,7 @@ package final class TLSStream {
         self.output = output
     }
 
-    /// Encrypts the next bytes of `buffer`, unless earlier ones still wait.
+    /// Encrypts the next bytes of `buffer`, unless earlier ones are still unsent.
     package func seal(from buffer: ByteBuffer) throws(SecurityError) {
         if buffer.count < sealedBytes { throw SecurityError("its output was dropped") }
         if sealedBytes > 0 { return }
@@ -37,7 +37,7 @@ package final class TLSStream {
         }
     }
 
-    /// Takes out of `buffer` what has left `output`.
+    /// Consumes from `buffer` the plaintext of the records that have been sent.
     package func consumeSent(from buffer: ByteBuffer) {
         while let record = records.first, record.end <= output.passed {
             _ = records.popFirst()

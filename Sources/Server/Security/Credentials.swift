@@ -4,15 +4,16 @@ import Glibc
 import Node
 import Posix
 
-/// A node's certificates and secrets, as their files had them at one moment.
+/// A node's certificates and secrets, as loaded from their files.
 package struct Credentials {
     var clients: (any TLSContext)?
     var peers: (any TLSContext)?
     var secrets: [[UInt8]] = []
-    /// Why others will refuse a certificate. A node starts all the same, as its clock may be set later; a reload changes nothing.
+    /// Reasons why others will reject a certificate. The node still starts, because its clock may be corrected later; a reload is
+    /// refused.
     package var flaws: [String] = []
 
-    /// A recorded handshake lets anybody try secrets at leisure.
+    /// A recorded handshake allows offline guessing, so secrets must be long.
     private static let secretBytesMin = 32
     private static let secretsMax = 4
 
@@ -42,7 +43,7 @@ package struct Credentials {
         }
     }
 
-    /// When the first of the certificates expires.
+    /// The earliest expiry time of the certificates.
     var expiry: WallTime? { [clients, peers].compactMap { $0?.certificate?.notAfter }.min() }
 
     private mutating func note(_ flaw: String, _ files: TLSFiles) {
@@ -57,7 +58,7 @@ package struct Credentials {
         return now < certificate.notBefore ? "is not valid before \(timestamp(certificate.notBefore))" : nil
     }
 
-    /// A handshake of the node with itself shows what another node with the same authorities would say.
+    /// Runs a handshake with itself, to find what another node with the same CAs would reject.
     private static func flawInTrial(_ context: any TLSContext) -> String? {
         let (there, back, plaintext) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
         do throws(SecurityError) {

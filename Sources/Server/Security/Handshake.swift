@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// The beginning of a connection on a guarded port, from bytes to bytes: what is spoken, then TLS, then for nodes `PeerAdmission`.
+/// The handshake on a protected port, without I/O: protocol detection, then TLS, then `PeerAdmission` for nodes.
 final class Handshake {
     enum Origin {
         case accepted(local: SocketAddress)
@@ -15,15 +15,15 @@ final class Handshake {
     let purpose: SocketPurpose
     let address: SocketAddress
     var origin: Origin
-    /// Never, while the connection is being made.
+    /// `.never` while the TCP connection is being established.
     var deadline = Instant.never
-    /// From and for the network.
+    /// Bytes from and to the socket.
     let input = ByteBuffer()
     let output = ByteBuffer()
-    /// In the end: what came behind the handshake.
+    /// Once the handshake is done, the application bytes that followed it.
     let plaintext = ByteBuffer()
     var hasInputEnded = false
-    /// It waits for its share of a turn.
+    /// Waiting for a turn that has handshake time left.
     var isQueued = false
     var isPaused = false
     private(set) var session: (any TLSSession)?
@@ -39,15 +39,15 @@ final class Handshake {
 
     var isDone: Bool { phase == .done }
     var isDialled: Bool { if case .dialled = origin { true } else { false } }
-    /// Nothing has come.
+    /// No bytes have been received.
     var isSilent: Bool { input.passed + input.count == 0 }
-    /// The other end without its port.
+    /// The remote address without its port.
     private(set) lazy var host = address.text.split(separator: ":", omittingEmptySubsequences: false).dropLast().joined(
         separator: ":")
 
-    /// Goes on as far as `input` allows.
+    /// Advances as far as `input` allows.
     ///
-    /// - Throws: why there is no connection; `output` has what the other side is told of it.
+    /// - Throws: the reason for the failure. `output` then holds the message for the remote end.
     func advance(_ options: SecurityOptions, _ credentials: Credentials) throws(SecurityError) {
         if phase == .unknown { try choose(options, credentials) }
         if phase == .unknown { return }
@@ -84,7 +84,7 @@ final class Handshake {
         phase = isAdmission ? .admission : .done
     }
 
-    /// Tells the reason in the plain protocol of the port.
+    /// Writes the reason in the port's plaintext protocol.
     private func refusal(_ reason: String) -> SecurityError {
         switch purpose {
         case Purpose.peers: PeerAdmission.refuse(reason, to: output)

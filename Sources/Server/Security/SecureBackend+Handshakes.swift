@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// Connections that the owner does not know yet.
+/// Connections whose handshake is in progress. The owner does not know of them yet.
 extension SecureBackend {
     func expect(_ node: NodeID, at socket: SocketID) { handshakes[socket]?.origin = .dialled(node) }
 
@@ -13,7 +13,7 @@ extension SecureBackend {
 
     func handshakeCount(on purpose: SocketPurpose) -> Int { handshakeCounts[purpose] ?? 0 }
 
-    /// The connection is there.
+    /// Starts the handshake on an established TCP connection.
     func begin<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
         handshake.deadline = SystemClock.instant() + time(for: handshake)
         nextDeadline = min(nextDeadline, handshake.deadline)
@@ -28,7 +28,8 @@ extension SecureBackend {
         return handshake.purpose == Purpose.clients ? options.clientHandshakeTime : options.handshakeTime
     }
 
-    /// Ends the oldest handshake of the host that has most. Refusing the newest would let strangers keep members out by saying nothing.
+    /// Closes the oldest handshake of the host that has the most. Refusing the newest would let silent unauthenticated
+    /// connections lock members out.
     private func makeRoom() {
         let hosts = Dictionary(grouping: handshakes.values.filter { $0.purpose == Purpose.peers && !$0.isDialled }, by: \.host)
         let most = hosts.values.map(\.count).max()
@@ -39,7 +40,7 @@ extension SecureBackend {
         note(oldest, "the limit of \(options.peerHandshakesMax) concurrent handshakes is reached")
     }
 
-    /// Something has come: goes on at once, or when a turn has time for it. Nodes do not wait behind clients.
+    /// Handles new input now, or in a turn that has handshake time left. Peers never wait for clients.
     func schedule<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
         let isPlain = handshake.session == nil && PeerAdmission.beginsTLS(handshake.input.view) != true
         if handshake.purpose == Purpose.peers || isPlain || (queued.isEmpty && hasTime) { return advance(handshake, sink: sink) }
@@ -86,7 +87,7 @@ extension SecureBackend {
         }
     }
 
-    /// Reports the connection, and what has come behind its handshake.
+    /// Reports the connection and the bytes that followed its handshake.
     private func open<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
         let socket = handshake.socket
         forget(socket)
@@ -111,7 +112,7 @@ extension SecureBackend {
         let now = SystemClock.instant()
         if now < nextDeadline { return }
         for handshake in handshakes.values.filter({ $0.deadline <= now }) {
-            // Pools connect long before their first command; a client with TLS speaks at once.
+            // Connection pools connect long before their first command, whereas a TLS client sends immediately.
             if handshake.isSilent && handshake.purpose == Purpose.clients && options.clientTLS == .optional {
                 open(handshake, sink: sink)
                 continue
@@ -119,17 +120,17 @@ extension SecureBackend {
             lower.close(handshake.socket)
             failed(handshake, "the handshake took more than \(time(for: handshake).rawValue / 1_000_000) ms", sink: sink)
         }
-        // Not for each of many: this looks at all.
+        // This scans all handshakes, so run it at most every 50 ms.
         nextDeadline = max(handshakes.values.map(\.deadline).min() ?? .never, now + .milliseconds(50))
     }
 
-    /// The socket is gone without an objection of either side.
+    /// The socket closed although neither side rejected the handshake.
     func ended<Sink: NetworkSink>(_ handshake: Handshake, reason: String?, sink: Sink) {
         if handshake.deadline == .never {
             forget(handshake.socket)
             return sink.ended(handshake.socket, reason: reason)
         }
-        // Somebody has looked whether the port is open.
+        // Only a check whether the port is open.
         if handshake.isSilent && !handshake.isDialled { return forget(handshake.socket) }
         let hint = handshake.isSilent ? "; it may run a release without TLS and secrets" : ""
         failed(handshake, "it closed the connection during the handshake\(hint)", sink: sink)
@@ -149,7 +150,7 @@ extension SecureBackend {
     }
 }
 
-/// Which failures get a line in the log: each once a minute, and not more than 32 for a port.
+/// Rate-limits logged failures: each distinct one once a minute, and at most 32 per port.
 struct FailureLog {
     private var seen: [SocketPurpose: Set<String>] = [:]
     private var until = Instant(nanoseconds: 0)

@@ -2,24 +2,24 @@ import Base
 import Node
 import Posix
 
-/// What a server asks of a `SecureBackend` beyond sockets.
+/// The operations of a `SecureBackend` beyond those of `NetworkBackend`.
 protocol SecureNetwork: AnyObject {
-    /// Whether any port is guarded.
+    /// Whether any port uses TLS or the peer secret.
     var isActive: Bool { get }
-    /// Says whom a socket is for, right after `dial`.
+    /// Sets the node that a socket must authenticate as. Called right after `dial`.
     func expect(_ node: NodeID, at socket: SocketID)
-    /// Who the other end has proven to be; known while its connection is being reported.
+    /// The authenticated identity of the remote end. Available only while its connection is being reported.
     func proven(at socket: SocketID) -> (node: NodeID, by: PeerProof)?
     /// Connections that are accepted and not reported yet.
     func handshakeCount(on purpose: SocketPurpose) -> Int
-    /// Reads certificates and secrets again, for connections to come.
+    /// Reloads certificates and secrets, for new connections.
     func reload()
 }
 
-/// TLS and the proof of membership, as a layer over any back end. Sockets keep their ids.
+/// TLS and peer authentication, as a layer over any backend. Sockets keep their ids.
 ///
-/// A connection on a guarded port is reported when its `Handshake` is done, so the node never hears of one that fails. From then on it is a
-/// `TLSStream`, or passes straight through. Where no port is guarded, the lower back end reports directly to the sink.
+/// A connection on a protected port is reported only after its `Handshake`, so the node never sees one that fails. After that it
+/// is a `TLSStream`, or is passed through unchanged. If no port is protected, the lower backend reports directly to the sink.
 package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, SecureNetwork {
     let lower: Lower
     let options: SecurityOptions
@@ -30,23 +30,22 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
 
     var handshakes: [SocketID: Handshake] = [:]
     var handshakeCounts: [SocketPurpose: Int] = [:]
-    /// No handshake's deadline is earlier.
+    /// A lower bound on the deadlines of all handshakes.
     var nextDeadline = Instant.never
-    /// Handshakes that have input, and found the turn's time spent.
+    /// Handshakes with input that found the turn's handshake time used up.
     var queued = RingBuffer<SocketID>()
     var turnHandshakeNanoseconds: UInt64 = 0
-    /// The one whose connection is being reported.
+    /// The handshake whose connection is being reported.
     var opening: Handshake?
     var failureLog = FailureLog()
 
-    /// By the index of their sockets.
+    /// Indexed by socket slot.
     var streams: [(socket: SocketID, stream: TLSStream)?] = []
-    /// Streams that have sent their share, and go on in the next turn.
+    /// Streams that have sent their share of a turn and continue in the next.
     private var unfinished: [SocketID] = []
-    /// What was decrypted; one buffer serves all connections.
+    /// Decrypted input; one buffer serves all connections.
     private let plaintext = ByteBuffer()
 
-    /// Puts the layer over `lower`.
     package init(_ lower: Lower, options: SecurityOptions, credentials: Credentials, logger: Logger, statistics: DriverStatistics)
     {
         self.lower = lower
@@ -91,13 +90,13 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         }
     }
 
-    // MARK: What the owner asks
+    // MARK: NetworkBackend
 
     package func listen(on socket: BoundSocket, purpose: SocketPurpose) throws(PosixError) {
         try lower.listen(on: socket, purpose: purpose)
     }
 
-    /// Begins to accept clients without TLS, whatever their other port demands.
+    /// Starts accepting clients without TLS, whatever the main client port requires.
     package func listenForPlainClients(on socket: BoundSocket) throws(PosixError) {
         try lower.listen(on: socket, purpose: isActive ? Purpose.plainClients : Purpose.clients)
     }
@@ -106,7 +105,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         try lower.watch(descriptor, purpose: purpose)
     }
 
-    /// The handshake has its own time beyond `deadline`.
+    /// `deadline` covers only the connect; the handshake has its own timeout.
     package func dial(_ address: SocketAddress, deadline: Instant) throws(PosixError) -> SocketID {
         let socket = try lower.dial(address, deadline: deadline)
         if options.guardsPeers {
@@ -115,7 +114,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return socket
     }
 
-    /// An empty buffer sends nothing, not even records that wait: that is how a node holds replies back.
+    /// An empty buffer sends nothing, not even pending TLS records. The node relies on this to hold back replies.
     package func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
         guard let stream = stream(of: socket) else { return lower.send(socket, from: buffer) }
         let start = buffer.passed
@@ -163,7 +162,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     }
 
     package func hasArrived(_ socket: SocketID, but rest: Int) -> Bool {
-        // The record with the last byte that matters has to arrive whole; those behind it are no shorter than their content.
+        // The record that holds the last relevant byte must arrive completely. Later records are at least as long as their
+        // content.
         lower.hasArrived(socket, but: stream(of: socket) == nil ? rest : max(0, rest - tlsRecordBytesMax))
     }
 
@@ -184,17 +184,17 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         if endStream(socket) { lower.closeGracefully(socket, deadline: deadline) }
     }
 
-    /// Closes without a word: TLS must say none after an error.
+    /// Closes without `close_notify`, which TLS forbids after an error.
     private func abort(_ socket: SocketID) {
         forget(socket)
         lower.close(socket)
     }
 
-    /// Sends `close_notify`, without which some clients don't reconnect. False where the socket is gone.
+    /// Sends `close_notify`, without which some clients don't reconnect. False if the socket is already closed.
     private func endStream(_ socket: SocketID) -> Bool {
         let stream = stream(of: socket)
         forget(socket)
-        // Records that the owner takes for unsent stay so.
+        // Records that the owner considers unsent must stay unsent.
         guard let stream, stream.sealedBytes == 0 else { return true }
         stream.session.endOutput()
         if case .broken = lower.send(socket, from: stream.output) { return false }
@@ -218,13 +218,13 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         return hasEvents || hasWork
     }
 
-    // MARK: What the lower back end reports of streams
+    // MARK: Stream events from the lower backend
 
     func received<Sink: NetworkSink>(_ bytes: ByteView, _ stream: TLSStream, _ socket: SocketID, sink: Sink) {
         plaintext.consume(plaintext.count)
         do throws(SecurityError) {
             try stream.session.receive(bytes, into: plaintext)
-            // TLS answers some messages by itself.
+            // TLS replies to some protocol messages by itself.
             if stream.output.count > 256 << 10 { throw SecurityError("it is not reading TLS protocol messages") }
         } catch {
             abort(socket)
@@ -235,7 +235,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         if stream.session.hasInputEnded && self.stream(of: socket) != nil { reportInputEnd(socket, sink: sink) }
     }
 
-    /// Does what a back end does at the end of a connection's input, once.
+    /// Reports the end of a connection's input, once.
     func reportInputEnd<Sink: NetworkSink>(_ socket: SocketID, sink: Sink) {
         guard let stream = stream(of: socket), !stream.isEndReported else { return }
         stream.isEndReported = true
@@ -251,7 +251,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         sink.writable(socket)
     }
 
-    /// Behind records of the owner they wait: those leave only when it asks.
+    /// Sends TLS's own replies. If records of the owner are pending, the replies wait, because those are sent only on the owner's
+    /// request.
     private func sendAnswersOfTLS<Sink: NetworkSink>(_ stream: TLSStream, _ socket: SocketID, sink: Sink) {
         guard stream.sealedBytes == 0, case .broken(let reason) = lower.send(socket, from: stream.output) else { return }
         forget(socket)

@@ -1,7 +1,7 @@
 import Base
 import Posix
 
-/// Sorts the reports of the lower back end during one wait: for a stream, for a handshake, or for the owner as they are.
+/// Routes the lower backend's events during one wait: to a TLS stream, to a handshake, or unchanged to the owner.
 final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
     private let layer: SecureBackend<Lower>
     private let sink: Sink
@@ -11,7 +11,7 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
         self.sink = sink
     }
 
-    /// To the owner clients are clients, whichever their port.
+    /// The owner does not distinguish between the two client ports.
     private func reported(_ purpose: SocketPurpose) -> SocketPurpose {
         purpose == Purpose.plainClients ? Purpose.clients : purpose
     }
@@ -22,7 +22,7 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
 
     func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
         guard let words = sink.refusal(on: reported(purpose), outOfDescriptors: outOfDescriptors) else { return nil }
-        // Plain words would tell a client with TLS that it is at the wrong port.
+        // A plaintext error would make a TLS client report that it is on the wrong port.
         let mode = layer.options.tls(on: purpose)
         return mode == .off || mode == .optional ? words : ""
     }
@@ -56,7 +56,7 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
             return sink.inputEnded(socket)
         }
         guard let handshake = layer.handshakes[socket] else { return sink.inputEnded(socket) }
-        // What waits for its turn may be the end of the handshake, with commands behind it.
+        // The queued input may hold the end of the handshake, followed by commands.
         handshake.hasInputEnded = true
         return handshake.isQueued
     }

@@ -1,15 +1,15 @@
 import Base
 import Posix
 
-/// What a node demands of those who connect, and the files that it needs for that.
+/// The encryption and authentication that a node requires, and the files for them.
 package struct SecurityOptions: Sendable {
-    /// Whether something is spoken on a port.
+    /// Whether a port uses TLS, or the peer secret.
     package enum Mode: String, CaseIterable, Sendable {
         case off
-        /// With and without, told apart by the first bytes. Nodes are dialled with it.
+        /// Accepts connections with and without it, detected from the first bytes. Outgoing connections use it.
         case optional
         case required
-        /// Required, and clients show a certificate.
+        /// Required, and clients must present a certificate.
         case mutual
     }
 
@@ -25,22 +25,22 @@ package struct SecurityOptions: Sendable {
     package var peerFiles: TLSFiles?
     package var secretPath: String?
 
-    /// How long a client's handshake may take. When thousands connect at once, the last one waits for all others, here and in its own process.
+    /// Handshake timeout for clients. It is long because, when thousands connect at once, the last one waits for all the others.
     var clientHandshakeTime = Nanoseconds.milliseconds(60_000)
-    /// That of a connection to another port.
+    /// Handshake timeout on the HTTP and peer ports.
     var handshakeTime = Nanoseconds.milliseconds(5_000)
-    /// That of a dialled one: it leaves some of `ServerOptions.dialTime` for a name's other addresses.
+    /// Handshake timeout for outgoing connections. It leaves part of `ServerOptions.dialTime` for a name's other addresses.
     var dialledHandshakeTime = Nanoseconds.milliseconds(1_000)
-    /// Bytes that may come before a handshake is done.
+    /// The most bytes received before a handshake completes.
     var handshakeBytesMax = 64 << 10
-    /// Handshakes on the peer port at a time. (On other ports they count as connections.)
+    /// The most concurrent handshakes on the peer port. On other ports they count as connections.
     var peerHandshakesMax = 32
-    /// What a turn spends on handshakes of clients, about: a thousand at once must not cost a leader its heartbeats.
+    /// Approximate time per turn for client handshakes. A thousand at once must not delay the leader's heartbeats.
     var turnHandshakeTime = Nanoseconds.milliseconds(2)
-    /// Bytes encrypted for one connection at a time, for the same reason.
+    /// The most bytes encrypted for one connection in one turn, for the same reason.
     var sendBytesMax = 1 << 20
 
-    /// Nothing is demanded.
+    /// Options with everything off.
     package init(cluster: ClusterID, node: NodeID) {
         self.cluster = cluster
         self.node = node
