@@ -30,7 +30,7 @@ package struct NodeOptions: Sendable {
     package var absentAfter = Nanoseconds.milliseconds(200)
     /// After this long, what it may have handed to its clients without saying so goes back. Longer than a living node stands still.
     package var goneAfter = Nanoseconds.milliseconds(30_000)
-    /// Without a link with another node for this long, also the one of the two dials that is dialled else (`Node.dialDue`).
+    /// Without a link with another node for this long, also the one of the two dials that is dialled else (`PeerTransport`).
     package var forlornAfter = Nanoseconds.milliseconds(5_000)
     /// How often the leader has the replicas compare their digests (`DigestCheck`); nil for never.
     package var digestCheckInterval: Nanoseconds? = .milliseconds(600_000)
@@ -81,11 +81,11 @@ package struct NodeLimits: Sendable {
     package var clientsMax = 10_000
     /// Unsent replies of one client; above it none of its commands is taken until it has read. Who watches (MONITOR) is closed.
     package var clientOutputBytesMax = 256 << 20
-    /// Replies that may wait for a client before it counts as behind, and reads and the like wait for it (`Node+Readers`).
+    /// Replies that may wait for a client before it counts as behind, and reads and the like wait for it (`ClientTable`).
     package var clientAheadBytesMax = 1 << 20
-    /// Input that may wait for earlier commands before a client is not read from for a while (`Node.regulateReading`).
+    /// Input that may wait for earlier commands before a client is not read from for a while (`ClientTable.regulateReading`).
     package var clientWaitingBytesMax = 1 << 20
-    /// Unparsed input of one client that only itself can shorten (`Node.regulateReading`); above it the client is closed.
+    /// Unparsed input of one client that only itself can shorten (`ClientTable.regulateReading`); above it the client is closed.
     package var clientInputBytesMax = 1 << 30
     /// Unsent frames of one peer link; above it the link is closed and opened again.
     package var peerOutputBytesMax = 1 << 30

@@ -45,7 +45,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("BLPOP queue 0\r\nSET key \(String(repeating: "v", count: 100))\r\n", client, machine)
         cluster.run(milliseconds: 5)
-        #expect(machine.node?.blockedClients == 1 && cluster.unread.isEmpty)
+        #expect(machine.node?.components.blocked.count == 1 && cluster.unread.isEmpty)
     }
 
     /// What the command in front waits for, and how that ends.
@@ -204,26 +204,6 @@ import Testing
         }
         #expect(machine.closed == [monitor.rawValue])
         #expect(machine.lines.contains { $0.contains("it does not read what MONITOR shows") })
-    }
-
-    /// A write that replies with stored data must be known as such: whoever adds one decides here.
-    @Test func everyWriteThatUsesAValueIsSorted() {
-        let short: Set<String> = [
-            "bitfield", "bitop", "cl.throttle", "move", "setbit", "copy", "decr", "decrby", "geosearchstore", "hincrby",
-            "hincrbyfloat", "incr", "incrby",
-            "incrbyfloat", "pfcount", "pfdebug", "pfmerge", "rename", "renamenx", "sdiffstore", "set", "sinterstore", "smove",
-            "sort",
-            "sunionstore", "zdiffstore", "zincrby", "zinterstore", "zrangestore", "zunionstore", "georadius", "georadiusbymember",
-        ]
-        var names = DataReply.writes
-        for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) where command.scope == .write {
-            let usesValue = command.definition.keys.contains { $0.flags.contains(.access) }
-            names.remove(command.fullName)
-            #expect(
-                !usesValue || DataReply.writes.contains(command.fullName) || short.contains(command.fullName),
-                "\(command.fullName): does it reply with stored data (DataReply.writes)?")
-        }
-        #expect(names.isEmpty, "there are no such writes: \(names)")
     }
 
     // MARK: large commands

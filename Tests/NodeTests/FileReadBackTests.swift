@@ -63,7 +63,7 @@ import Testing
             let reply = call("SAVE", machine, cluster)
             #expect(reply.contains("could not be written") && reply.contains("checksum"), "\(number): \(reply)")
             #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log stay")
-            #expect(node.group.files.files.map(\.name) == files)
+            #expect(node.components.store.files.map(\.name) == files)
         }
         #expect(machine.lines.contains { $0.contains("is not what was written") })
         let info = call("INFO persistence", machine, cluster)
@@ -158,7 +158,7 @@ import Testing
         cluster.crash((leader + 1) % 3)
         write(900, machine, cluster)
         try cluster.start(away)
-        away.node?.group.files.retryAt = cluster.now.instant + .milliseconds(600_000)
+        away.node?.components.store.retryAt = cluster.now.instant + .milliseconds(600_000)
         cluster.run(milliseconds: 1_500)
         #expect(away.node?.stateFilesInstalled == 1)
     }
@@ -172,7 +172,7 @@ import Testing
         rotNext("part-", on: other, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
-        let manifest = try #require(machine.node?.archive.items.last?.manifest)
+        let manifest = try #require(machine.node?.components.archive.items.last?.manifest)
         #expect(manifest.outcome == .partial && manifest.missing.map(\.node) == [other.id])
         #expect(manifest.missing.map(\.reason) == [.recordFailed])
         #expect(!other.disk.files.keys.contains { $0.text.hasPrefix("part-") })
@@ -180,7 +180,7 @@ import Testing
         rotNext("cut-", on: machine, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
-        let item = try #require(machine.node?.archive.items.last)
+        let item = try #require(machine.node?.components.archive.items.last)
         #expect(item.manifest?.outcome == .complete && item.manifestBytes == nil && item.partBytes != nil)
         #expect(machine.lines.contains { $0.contains("the manifest is not what was written") })
     }
@@ -193,7 +193,7 @@ import Testing
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster) == "+OK\r\n" && machine.stateFiles.isEmpty)
         #expect(call("DEBUG RELOAD", machine, cluster) == "+OK\r\n" && machine.stateFiles.count == 1)
         let node = try #require(machine.node)
-        #expect(node.group.files.newest?.index == node.machine.appliedIndex)
+        #expect(node.components.store.newest?.index == node.machine.appliedIndex)
         // Nothing is new: the same file is read again, now that it has lost a bit.
         let name = machine.stateFiles[0]
         machine.disk.files[name]?[5_000] ^= 1

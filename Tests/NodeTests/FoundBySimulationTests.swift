@@ -1,4 +1,6 @@
 import Base
+import RESP
+import Database
 import Testing
 
 @testable import Node
@@ -80,15 +82,25 @@ import Testing
         let node = try #require(cluster.machines[leader].node)
         let (follower, other) = (cluster.machines[(leader + 1) % 3], cluster.machines[(leader + 2) % 3])
         let client = cluster.connect(follower)
+        cluster.send("INCR n\r\nINCR n\r\n", client, follower)
+        cluster.run(milliseconds: 20)
+        // Make the leader believe that the follower's first command is the only one that it has proposed.
+        var resent = ProposalQueue(owner: follower.id, incarnation: try #require(follower.node).incarnation)
+        let ping = Arguments()
+        ping.replace(with: [Array("PING".utf8)])
+        CommandBatch.appendItem(.command, database: 0, connection: 0, arguments: ping, to: resent.gathering)
+        _ = resent.gathered()
+        resent.seal(now: cluster.now.instant)
+        let frame = ByteBuffer()
+        frame.append(integer: node.raft.term.rawValue)
+        frame.append(resent.batches[0].bytes)
+        let link = try #require(node.components.transport.openLink(to: follower.id))
+        node.components.entries.leaderChanged()
+        node.components.entries.takeForwarded(frame.view, from: follower.id, on: link)
+        #expect(node.components.entries.proposedThrough.map(\.number) == [1])
         cluster.send("INCR n\r\n", client, follower)
         cluster.run(milliseconds: 20)
-        let peer = NodeID(UInt32(follower.id.rawValue))
-        let known = try #require(node.group.proposedThrough.firstIndex { $0.node == peer })
-        // As far as this leadership has heard, nothing came since the first.
-        node.group.proposedThrough[known].number -= 1
-        cluster.send("INCR n\r\n", client, follower)
-        cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, follower) == ":1\r\n:2\r\n")
+        #expect(cluster.take(client, follower) == ":1\r\n:2\r\n:3\r\n")
         #expect(other.exit == nil && cluster.machines[leader].exit == nil)
     }
 

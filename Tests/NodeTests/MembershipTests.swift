@@ -144,7 +144,7 @@ import Testing
         .encodeFrame(into: hello)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.4:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.node?.peers.count == (isRefused ? 2 : 3))
+        #expect(machine.node?.components.transport.peers.count == (isRefused ? 2 : 3))
     }
 
     /// It was started without the others before it was added, and has data.
@@ -197,7 +197,7 @@ import Testing
         try cluster.start(third)
         cluster.run(milliseconds: 9_000)
         #expect(third.node?.raft.isReturning == false)
-        #expect(third.node?.peers.last?.address == "10.0.0.4:7000")
+        #expect(third.node?.components.transport.peers.last?.address == "10.0.0.4:7000")
         #expect(cluster.ask("GET a", third) == "$1\r\n1\r\n")
     }
 

@@ -47,7 +47,7 @@ import Testing
         #expect(ask("EVAL \(script)").contains("its own answer"))
         #expect(ask("EVAL_RO \"return redis.call('slowlog', 'reset')\" 0").hasPrefix("-ERR"))
         let caller = "\"return type(redis.pcall(unpack(ARGV)))\" 0"
-        for command in follower.node?.table.commands ?? [] {
+        for command in follower.node?.components.replica.table.commands ?? [] {
             for one in [command] + command.subcommands where one.scope == .local && !one.flags.contains(.noScript) {
                 let words = one.fullName.split(separator: "|").joined(separator: " ")
                 #expect(cluster.ask("EVAL_RO \(caller) \(words)", leader, milliseconds: 3).hasPrefix("$"), "\(words)")
@@ -90,7 +90,10 @@ import Testing
             ("EVAL \"#!lua flags=no-writes\\nreturn 1\" 0", ":1"),
             ("SCRIPT LOAD return", "-DISKFULL"), ("SCRIPT FLUSH", "+OK"),
         ] {
-            node.refusedForRoom = .growth
+            node.handle(.diskRoom(free: 0, fileSystem: 1), now: cluster.now, into: &leader.effects)
+            for peer in node.components.transport.peers { peer.diskSpace.level = .low }
+            node.components.space.evaluate()
+            try #require(node.components.space.refused == .growing)
             #expect(cluster.ask(command, leader, milliseconds: 3).hasPrefix(reply), "\(command)")
         }
     }

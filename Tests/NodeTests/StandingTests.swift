@@ -225,8 +225,8 @@ import Testing
         let link = PeerLinkID(900)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.3:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, frames.view), now: cluster.now, into: &machine.effects)
-        #expect(machine.node?.peers.last?.incarnation == next)
-        #expect(machine.node?.peers.last?.memory.run == (type == .refusal ? run : next))
+        #expect(machine.node?.components.transport.peers.last?.incarnation == next)
+        #expect(machine.node?.components.transport.peers.last?.memory.run == (type == .refusal ? run : next))
     }
 
     @Test func nodesWhoseFilesWereAllDamagedBeginNoEmptyCluster() throws {

@@ -124,9 +124,10 @@ import Testing
         cluster.run(milliseconds: 600)
         let node = try #require(away.node)
         #expect(node.stateFilesInstalled == 1)
-        #expect(away.stateFiles == node.group.files.files.map(\.name) && !away.stateFiles.contains { before.contains($0) })
+        #expect(away.stateFiles == node.components.store.files.map(\.name) && !away.stateFiles.contains { before.contains($0) })
         #expect(!away.disk.files.keys.contains { StateFileFormat.isUnfinished($0) })
-        #expect(node.group.files.retired.isEmpty && node.machine.digest() == cluster.machines[leader].node?.machine.digest())
+        #expect(
+            node.components.installer.retired.isEmpty && node.machine.digest() == cluster.machines[leader].node?.machine.digest())
     }
 
     /// A node that was away has still to hear of the newest term.

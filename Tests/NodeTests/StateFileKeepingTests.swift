@@ -58,17 +58,17 @@ import Testing
         write(300, machine, cluster)
         try save(machine, cluster)
         let node = try #require(machine.node)
-        let first = try #require(node.group.files.newest)
+        let first = try #require(node.components.store.newest)
         write(10, machine, cluster)
         #expect(
-            node.group.files.files.count == 1 && node.raft.baseIndex == .zero,
+            node.components.store.files.count == 1 && node.raft.baseIndex == .zero,
             "with one file the log reaches back to its beginning")
         try save(machine, cluster)
-        #expect(node.group.files.files.count == 2 && node.raft.baseIndex == first.index)
-        let second = try #require(node.group.files.newest)
+        #expect(node.components.store.files.count == 2 && node.raft.baseIndex == first.index)
+        let second = try #require(node.components.store.newest)
         write(10, machine, cluster)
         try save(machine, cluster)
-        #expect(node.group.files.files.count == 2 && node.raft.baseIndex == second.index)
+        #expect(node.components.store.files.count == 2 && node.raft.baseIndex == second.index)
     }
 
     @Test func asMuchOfTheLogIsKeptAsNodesNeedThatAreALittleBehind() throws {
@@ -83,8 +83,8 @@ import Testing
         }
         let node = try #require(machine.node)
         let base = node.raft.baseIndex
-        #expect(base > .zero && base < node.group.files.files[0].index)
-        let kept = node.log.bytes(behind: base, of: node.group.id)
+        #expect(base > .zero && base < node.components.store.files[0].index)
+        let kept = node.components.disk.log.bytes(behind: base, of: .first)
         #expect(kept >= tail && kept < 2 * tail, "\(kept) bytes")
     }
 
@@ -108,22 +108,22 @@ import Testing
         let names = leader.stateFiles
         cluster.holds = { machine, action in machine === leader && self.isRead(action, of: names) && leader.reads.count >= 3 }
         try cluster.start(cluster.machines[away])
-        for _ in 0..<2_000 where cluster.machines[away].node?.group.files.fetching == nil { cluster.run(milliseconds: 1) }
+        for _ in 0..<2_000 where cluster.machines[away].node?.components.store.fetching == nil { cluster.run(milliseconds: 1) }
         cluster.run(milliseconds: 5)
-        try #require(cluster.machines[away].node?.group.files.fetching?.isWhole == false)
+        try #require(cluster.machines[away].node?.components.store.fetching?.isWhole == false)
         return (cluster, leader, cluster.machines[away])
     }
 
     @Test func theLogBehindAFileThatIsFetchedIsKeptForAWhile() throws {
         let (cluster, leader, _) = try fetching { $0.stateFiles.piecesMax = 2 }
         let node = try #require(leader.node)
-        let served = node.group.files.servedIndex
-        try #require(served > .zero && now(cluster) < node.group.files.servedUntil)
+        let served = try #require(node.components.sender.recentlySentIndex)
+        try #require(served > .zero)
         for _ in 0..<3 {
             write(1, leader, cluster)
             try save(leader, cluster)
         }
-        #expect(now(cluster) < node.group.files.servedUntil && node.group.files.files[0].index > served)
+        #expect(node.components.sender.recentlySentIndex == served && node.components.store.files[0].index > served)
         #expect(node.raft.baseIndex == served, "what follows the file is kept")
         // Nobody has asked for more for so long that nobody will.
         cluster.run(milliseconds: 600)
@@ -138,14 +138,16 @@ import Testing
             $0.stateFiles.retryDelay = .milliseconds(1_000_000)
         }
         let node = try #require(leader.node)
-        let served = node.group.files.servedIndex
+        let served = try #require(node.components.sender.recentlySentIndex)
         var kept = 0
         for _ in 0..<60 where node.raft.baseIndex <= served {
-            kept = node.log.bytes(behind: served, of: node.group.id)
+            kept = node.components.disk.log.bytes(behind: served, of: .first)
             write(20, leader, cluster)
         }
-        #expect(node.raft.baseIndex > served && now(cluster) < node.group.files.servedUntil)
-        #expect(kept > 3 * node.group.logBytesMax, "\(kept) bytes were kept for it, \(node.group.logBytesMax) are usual")
+        #expect(node.raft.baseIndex > served && node.components.sender.recentlySentIndex == served)
+        #expect(
+            kept > 3 * node.components.store.logBytesMax,
+            "\(kept) bytes were kept for it, \(node.components.store.logBytesMax) are usual")
     }
 
     private func now(_ cluster: MiniCluster) -> Instant { cluster.now.instant }
@@ -155,16 +157,16 @@ import Testing
     @Test func aFileIsNotRemovedWhileAPieceOfItIsRead() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
         let node = try #require(leader.node)
-        let name = try #require(node.group.files.serving.first).file
+        let name = try #require(node.components.sender.chunks.first).file
         for _ in 0..<3 {
             write(1, leader, cluster)
             try save(leader, cluster)
         }
-        #expect(!node.group.files.files.contains { $0.name == name } && node.group.files.toDiscard == [name])
+        #expect(!node.components.store.files.contains { $0.name == name } && node.components.store.toDiscard == [name])
         #expect(leader.disk.files[name] != nil)
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 10)
-        #expect(leader.disk.files[name] == nil && node.group.files.toDiscard.isEmpty)
+        #expect(leader.disk.files[name] == nil && node.components.store.toDiscard.isEmpty)
         // It is told that the file is gone, and begins with another one at once.
         cluster.run(milliseconds: 300)
         #expect(away.lines.contains { $0.contains("has not got it any more") })
@@ -178,7 +180,7 @@ import Testing
         write(50, machine, cluster)
         try save(machine, cluster)
         let node = try #require(machine.node)
-        let first = try #require(node.group.files.newest)
+        let first = try #require(node.components.store.newest)
         cluster.holds = { _, action in self.isRead(action, of: [first.name]) }
         let client = cluster.connect(machine)
         cluster.send("DEBUG RELOAD NOSAVE\r\n", client, machine)
@@ -187,7 +189,7 @@ import Testing
             write(1, machine, cluster)
             try save(machine, cluster)
         }
-        #expect(node.group.files.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
+        #expect(node.components.store.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
         #expect(node.raft.baseIndex == .zero, "it needs the log behind its file")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
@@ -201,7 +203,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        let id = try #require(machine.node?.archive.items.first?.id)
+        let id = try #require(machine.node?.components.archive.items.first?.id)
         _ = cluster.take(client, machine)
         let name = SnapshotFile.part(id).name
         cluster.holds = { _, action in self.isRead(action) }
@@ -219,8 +221,8 @@ import Testing
 
     @Test func aFetchGoesOnWhereTheLinkBroke() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
-        let received = try #require(away.node?.group.files.fetching?.received)
-        let file = try #require(leader.node?.group.files.serving.first).file
+        let received = try #require(away.node?.components.store.fetching?.received)
+        let file = try #require(leader.node?.components.sender.chunks.first).file
         try #require(received > 0 && leader.reads.contains { $0.name == file && $0.offset == 0 })
         let (one, other) = (Int(leader.id.rawValue) - 1, Int(away.id.rawValue) - 1)
         cluster.disconnect(one, other)
@@ -279,14 +281,14 @@ import Testing
         cluster.refuses = { $0.text.hasPrefix("cut-") }
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        let item = try #require(machine.node?.archive.items.last)
+        let item = try #require(machine.node?.components.archive.items.last)
         #expect(item.outcome == .complete && item.partBytes != nil && item.manifestBytes == nil)
         #expect(machine.disk.files[SnapshotFile.part(item.id).name] != nil)
         #expect(!machine.disk.files.keys.contains { $0.text.hasPrefix("cut-") })
         let said = machine.lines.filter { $0.contains("the manifest could not be written") }
         #expect(said == ["snapshot \(item.id): the manifest could not be written: the disk is full"])
-        #expect(machine.exit == nil && machine.node?.manifestsUnderWay.isEmpty == true)
-        for other in cluster.machines { #expect(other.node?.archive[item.id]?.outcome == .complete) }
+        #expect(machine.exit == nil && machine.node?.components.parts.manifests.isEmpty == true)
+        for other in cluster.machines { #expect(other.node?.components.archive[item.id]?.outcome == .complete) }
         _ = cluster.take(client, machine)
         cluster.send("KV.SNAPSHOT FETCH \(item.id) MANIFEST 0 4096\r\nKV.SNAPSHOT REMOVE \(item.id)\r\n", client, machine)
         cluster.run(milliseconds: 5)
@@ -294,6 +296,6 @@ import Testing
         cluster.refuses = { _ in false }
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        #expect(machine.node?.archive.items.last?.manifestBytes != nil)
+        #expect(machine.node?.components.archive.items.last?.manifestBytes != nil)
     }
 }

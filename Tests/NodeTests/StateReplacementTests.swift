@@ -69,7 +69,7 @@ import Testing
         #expect(cluster.ask("SET last 1", leader) == "+OK\r\n")
         var usedAtReads: [Int] = []
         cluster.refusesReads = { name in
-            guard name == node.group.files.fetching?.readBack?.name else { return false }
+            guard name == node.components.store.fetching?.readBack?.name else { return false }
             usedAtReads.append(old.usedMemory)
             return firstLoadFails && usedAtReads.count == 3
         }
@@ -92,7 +92,7 @@ import Testing
         let digest = only.node?.machine.contentDigest()
         cluster.crash(0)
         try cluster.start(only)
-        #expect(only.node?.group.files.unusable.isEmpty == true && only.node?.machine.contentDigest() == digest)
+        #expect(only.node?.components.store.unusable.isEmpty == true && only.node?.machine.contentDigest() == digest)
     }
 
     @Test func replayFreesFlushedKeysAtOnce() throws {

@@ -157,7 +157,7 @@ import Testing
         scene.cluster.run(milliseconds: 50)
         let expected = [":1", "+OK"] + Array(repeating: "+QUEUED", count: 5) + ["*5"] + Array(repeating: "+OK", count: 5)
         #expect(scene.cluster.take(client, scene.machine).components(separatedBy: "\r\n").dropLast() == expected + [":700000"])
-        #expect(scene.machine.node?.queuedBytes == 0)
+        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
     }
 
     @Test func whatWaitsForExecHasLimits() throws {
@@ -169,9 +169,9 @@ import Testing
         #expect(refused[1].hasPrefix("-ERR the transactions that wait for EXEC at this node have 64 bytes"))
         #expect(refused[2].hasPrefix("-EXECABORT"))
         scene.cluster.disconnect(first, scene.machine)
-        #expect(scene.machine.node?.queuedBytes == 0)
+        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
         #expect(scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second).last == "+OK")
-        #expect(scene.machine.node?.queuedBytes == 0)
+        #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
     }
 
     @Test func repliesThatAreNotWantedAreNotWritten() throws {

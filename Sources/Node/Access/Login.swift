@@ -1,10 +1,28 @@
 import Base
 import Database
+import RESP
 
 /// A name, and the hash of the password that came with it.
 struct Credentials {
     let name: [UInt8]
     let hash: [UInt8]
+
+    /// What AUTH or HELLO logs in with; the last of several. Nil for other commands.
+    init?(in arguments: Arguments, of local: LocalCommand?) {
+        if local == .auth && arguments.count <= 3 {
+            name = arguments.count == 2 ? User.defaultName : arguments[1].array
+            hash = Rules.hash(arguments[arguments.count - 1])
+            return
+        }
+        if local != .hello { return nil }
+        var (index, last) = (2, 0)
+        while index + 2 < arguments.count {
+            if arguments[index].equalsIgnoringCase("auth") { last = index }
+            index += last == index ? 3 : 2
+        }
+        if last == 0 { return nil }
+        (name, hash) = (arguments[last + 1].array, Rules.hash(arguments[last + 2]))
+    }
 }
 
 /// Who a connection is, and how sure its node is of that. Places are counts of its input's bytes.
@@ -25,26 +43,6 @@ struct Login {
     var asked: UInt64?
     /// For commands that begin before this place, the node has all changes of users that were done when they were sent.
     var confirmed: UInt64 = 0
-    /// It is in `NodeAccess.waiting`.
+    /// It is in the `Authenticator`'s waiting list.
     var isWaiting = false
-}
-
-/// What a node keeps for access control besides the replicated users.
-struct NodeAccess {
-    /// Connections whose next command is looked at again, at the latest at `lookAt`.
-    var waiting: [ConnectionID] = []
-    var lookAt = Instant.never
-    /// One of them could ask nobody.
-    var awaitsLeader = false
-    var log = DenialLog()
-    var throttle = LoginThrottle()
-    /// This node has led the cluster before anything happened in it.
-    var sawBeginning = false
-    var hasProposedFirstUsers = false
-    /// The node has had the cluster's users in this run.
-    var hasBegun = false
-    var hasWarned = false
-    /// When a refused login was last logged.
-    var loggedAt: Instant?
-    var passwordsMade: UInt64 = 0
 }

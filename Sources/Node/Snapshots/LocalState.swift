@@ -65,13 +65,12 @@ package struct LocalState: Equatable, Sendable {
 }
 
 extension LocalState {
-    /// The state of `node` between two events.
-    init(of node: Node) {
-        let raft = node.group.raft
-        let machine = node.group.machine
-        run = NodeRun(node.id, node.incarnation)
-        group = node.group.id
-        recordedAt = node.now.wall
+    /// The state of a replica between two events.
+    init(_ context: NodeContext, _ replica: Replica, _ queue: ProposalQueue) {
+        let (raft, machine) = (replica.raft, replica.machine)
+        run = NodeRun(context.id, context.incarnation)
+        group = replica.id
+        recordedAt = context.now.wall
         term = raft.term
         vote = raft.vote
         role = raft.role
@@ -91,8 +90,7 @@ extension LocalState {
             PeerProgress(peer: $0.peer, state: $0.state, matchIndex: $0.matchIndex, nextIndex: $0.nextIndex)
         }
         time = machine.time
-        sessions = LocalState.sessions(of: node)
-        let queue = node.group.proposals
+        sessions = LocalState.sessions(of: replica)
         proposals = ProposalState(
             nextNumber: queue.nextNumber, sentThrough: queue.sentThrough, appliedThrough: queue.appliedThrough,
             waitingBytes: UInt64(queue.bytes))
@@ -104,21 +102,21 @@ extension LocalState {
             "the tail reaches from the applied entry to the last")
     }
 
-    private static func sessions(of node: Node) -> [SessionState] {
-        node.group.raft.configuration.members.compactMap { member in
-            node.group.machine.lastApplied(of: member).map {
+    private static func sessions(of replica: Replica) -> [SessionState] {
+        replica.raft.configuration.members.compactMap { member in
+            replica.machine.lastApplied(of: member).map {
                 SessionState(run: NodeRun(member, $0.incarnation), lastApplied: $0.number)
             }
         }
     }
 
     /// Takes note of what was applied since, of what was committed then.
-    mutating func moveOn(to node: Node) {
-        let machine = node.group.machine
+    mutating func advance(to replica: Replica) {
+        let machine = replica.machine
         check(machine.appliedIndex >= appliedIndex && machine.appliedIndex <= commitIndex, "what was committed is applied")
         tail.removeFirst(Int(machine.appliedIndex.rawValue - appliedIndex.rawValue))
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
-        sessions = LocalState.sessions(of: node)
+        sessions = LocalState.sessions(of: replica)
     }
 
     // MARK: bytes

@@ -3,7 +3,7 @@ import DistributedSnapshot
 import Storage
 
 /// What a node knows of distributed snapshots: its own parts and the manifests of those that it began, in files, and how the others ended.
-struct SnapshotArchive {
+final class SnapshotArchive {
     /// One snapshot as this node knows it.
     struct Item {
         let id: SnapshotID
@@ -38,6 +38,8 @@ struct SnapshotArchive {
     private(set) var items: [Item] = []
     /// Files that nobody wants any more.
     private(set) var toDiscard: [FileName] = []
+    /// The parts that are being written (`SnapshotPartWriter`).
+    var jobs: [SnapshotPartJob] = []
     var space: SnapshotSpace = SnapshotSpace()
 
     /// Bytes of the stored parts.
@@ -46,7 +48,7 @@ struct SnapshotArchive {
     subscript(id: SnapshotID) -> Item? { items.first { $0.id == id } }
 
     /// What is on the disk at the start of a run. Files are not opened but manifests, which are small.
-    mutating func recover(_ names: [FileName], size: (FileName) -> Int?, manifest: (FileName) -> SnapshotManifest?, now: Now) {
+    func recover(_ names: [FileName], size: (FileName) -> Int?, manifest: (FileName) -> SnapshotManifest?, now: Now) {
         for name in names.ordered(by: { $0.text < $1.text }) {
             if let unfinished = SnapshotFile.unfinished(name) { toDiscard.append(unfinished) }
             guard let file = SnapshotFile(name) else { continue }
@@ -72,33 +74,33 @@ struct SnapshotArchive {
         trim()
     }
 
-    mutating func record(_ id: SnapshotID, now: Now) {
+    func record(_ id: SnapshotID, now: Now) {
         check(self[id] == nil, "a snapshot is recorded once")
         addIfNew(id, now)
         trim()
     }
 
-    mutating func made(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
+    func made(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
 
-    mutating func stored(part id: SnapshotID, bytes: Int) {
+    func stored(part id: SnapshotID, bytes: Int) {
         change(id) { $0.partBytes = bytes }
         trim()
     }
 
-    mutating func stored(manifest id: SnapshotID, bytes: Int) {
+    func stored(manifest id: SnapshotID, bytes: Int) {
         change(id) { $0.manifestBytes = bytes }
         trim()
     }
 
     /// The initiator concludes one.
-    mutating func conclude(_ manifest: SnapshotManifest, now: Now) {
+    func conclude(_ manifest: SnapshotManifest, now: Now) {
         addIfNew(manifest.id, now)
         change(manifest.id) { $0.manifest = manifest }
     }
 
     /// A snapshot is over. Without an outcome that counts the part has no use. Where the outcome is unknown it may have one: it was reported, and the
     /// initiator's manifest may count on it.
-    mutating func end(_ id: SnapshotID, _ outcome: SnapshotOutcome, now: Now) {
+    func end(_ id: SnapshotID, _ outcome: SnapshotOutcome, now: Now) {
         addIfNew(id, now)
         change(id) { $0.outcome = outcome }
         if outcome == .aborted { dropFiles(id) }
@@ -106,14 +108,14 @@ struct SnapshotArchive {
     }
 
     /// Forgets a snapshot that is over, with its files.
-    mutating func remove(_ id: SnapshotID) {
+    func remove(_ id: SnapshotID) {
         dropFiles(id)
         items.removeAll { $0.id == id }
     }
 
     /// Drops the oldest part of a finished snapshot to free disk space; nil if there is none. The small manifest stays, so that the other
     /// nodes' parts can still be fetched.
-    mutating func dropOldestPart() -> (id: SnapshotID, bytes: Int)? {
+    func dropOldestPart() -> (id: SnapshotID, bytes: Int)? {
         guard let item = items.first(where: { $0.isOver && $0.partBytes != nil }), let bytes = item.partBytes else { return nil }
         toDiscard.append(SnapshotFile.part(item.id).name)
         space.dropped(bytes)
@@ -121,13 +123,13 @@ struct SnapshotArchive {
         return (item.id, bytes)
     }
 
-    mutating func takeDiscarded() -> [FileName] {
+    func takeDiscarded() -> [FileName] {
         if toDiscard.isEmpty { return [] }
         defer { toDiscard.removeAll() }
         return toDiscard
     }
 
-    private mutating func dropFiles(_ id: SnapshotID) {
+    private func dropFiles(_ id: SnapshotID) {
         toDiscard += self[id]?.files ?? []
         space.dropped(self[id]?.partBytes ?? 0)
         change(id) {
@@ -137,17 +139,17 @@ struct SnapshotArchive {
         }
     }
 
-    private mutating func addIfNew(_ id: SnapshotID, _ now: Now) {
+    private func addIfNew(_ id: SnapshotID, _ now: Now) {
         if self[id] == nil { items.append(Item(id: id, wall: now.wall)) }
     }
 
-    private mutating func change(_ id: SnapshotID, _ body: (inout Item) -> Void) {
+    private func change(_ id: SnapshotID, _ body: (inout Item) -> Void) {
         guard let index = items.firstIndex(where: { $0.id == id }) else { return }
         body(&items[index])
     }
 
     /// Keeps to the limits: drops the files of old ones that are over, then forgets the oldest that are over.
-    private mutating func trim() {
+    private func trim() {
         var kept = 0
         for item in items.reversed() where item.isOver && !item.files.isEmpty {
             if kept == SnapshotFile.keptMax {

@@ -1,0 +1,201 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Logs clients in (docs/internals/access.md).
+///
+/// A node may be stale without knowing it, so a login is a read: it counts once the node has applied a read index that was requested after the
+/// login arrived. That also holds for a client that sends no password and is the user `default`.
+final class Authenticator: NodeComponent {
+    private static let retryInterval: Nanoseconds = .milliseconds(50)
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let reads: ReadIndexQueue
+    private let clients: ClientTable
+    private let subscribers: Subscribers
+    private let users: UserDirectory
+    private let denials: DenialRecorder
+    /// Connections whose next command is looked at again, at `activeDeadline` at the latest.
+    private var waiting: [ConnectionID] = []
+    private(set) var activeDeadline: Instant = .never
+    /// One of them could not request a read index, because there was no leader.
+    private var awaitsLeader: Bool = false
+    private var throttle: LoginThrottle = LoginThrottle()
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ reads: ReadIndexQueue, _ clients: ClientTable, _ subscribers: Subscribers,
+        _ users: UserDirectory, _ denials: DenialRecorder
+    ) {
+        self.context = context
+        self.replica = replica
+        self.reads = reads
+        self.clients = clients
+        self.subscribers = subscribers
+        self.users = users
+        self.denials = denials
+    }
+
+    // MARK: confirming the users
+
+    /// Makes the command that begins `rest` bytes before the end of the input the current one.
+    func noteCommand(of connection: ClientConnection, rest: Int) {
+        let place: UInt64 = connection.bytesIn - UInt64(rest)
+        if place != connection.login.command.place { connection.login.command = (place, context.now.instant) }
+    }
+
+    /// Whether this node's users are up to date for the connection's current command.
+    func isConfirmed(_ connection: ClientConnection) -> Bool {
+        (connection.login.command.place < connection.login.confirmed || !context.options.access.confirmsLogins)
+            && !users.awaitsFirstUsers
+    }
+
+    /// Whether the current command should stop waiting for that.
+    func cannotConfirm(_ connection: ClientConnection) -> Bool {
+        replica.isRefusingCommands
+            || users.awaitsFirstUsers && context.now.instant - connection.login.command.seenAt > context.options.noLeaderGrace
+    }
+
+    /// Has the current command looked at again when the users are confirmed, and periodically until they are.
+    func awaitConfirmation(_ connection: ClientConnection) -> Dispatch {
+        if replica.leader == nil {
+            awaitsLeader = true
+        } else if connection.login.asked == nil && connection.login.confirmed <= connection.login.command.place {
+            connection.login.asked = connection.bytesIn
+            reads.open().logins.append(connection.id)
+        }
+        return retry(connection, at: context.now.instant + Authenticator.retryInterval)
+    }
+
+    func retry(_ connection: ClientConnection, at instant: Instant) -> Dispatch {
+        if !connection.login.isWaiting { waiting.append(connection.id) }
+        connection.login.isWaiting = true
+        activeDeadline = min(activeDeadline, instant)
+        return .mustWait
+    }
+
+    func beforeProposing() {
+        guard activeDeadline <= context.now.instant || awaitsLeader && replica.leader != nil else { return }
+        for id in waiting {
+            guard let connection = clients[id], connection.login.isWaiting else { continue }
+            connection.login.isWaiting = false
+            clients.resume(id)
+        }
+        waiting.removeAll(keepingCapacity: true)
+        activeDeadline = .never
+        awaitsLeader = false
+    }
+
+    /// The read index of these connections is applied, or could not be obtained.
+    func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool) {
+        for id in ids {
+            guard let connection = clients[id], let asked = connection.login.asked.take(), isConfirmed else { continue }
+            connection.login.confirmed = isPlanted("loginConfirmedForGood") ? UInt64.max : asked
+            if connection.login.since < asked && !users.awaitsFirstUsers { settleLogin(connection) }
+            if connection.login.isWaiting { clients.resume(id) }
+            connection.login.isWaiting = false
+        }
+    }
+
+    /// A command has exceeded the parser's limits for unauthenticated clients. Returns true if stale users may be the reason; it is then parsed again.
+    func retriesParsing(_ connection: ClientConnection, after error: ProtocolError, rest: Int) -> Bool {
+        guard error == .unauthenticatedBulkLength || error == .unauthenticatedMultibulkLength else { return false }
+        noteCommand(of: connection, rest: rest)
+        if isConfirmed(connection) || cannotConfirm(connection) { return false }
+        restrictParser(connection)
+        _ = awaitConfirmation(connection)
+        return true
+    }
+
+    // MARK: a connection's user
+
+    func isOrWouldBeAccepted(_ connection: ClientConnection) -> Bool {
+        connection.login.isAccepted || users.claimedUser(connection, in: users.known) != nil
+    }
+
+    /// Accepts a connection if the users do. They must be confirmed.
+    func settleLogin(_ connection: ClientConnection) {
+        if connection.login.isAccepted { return }
+        if let user = users.claimedUser(connection, in: replica.machine.users) { return accept(connection, as: user) }
+        restrictParser(connection)
+    }
+
+    private func accept(_ connection: ClientConnection, as user: User) {
+        connection.login.isAccepted = true
+        connection.login.isGuarded = user.isRestricted
+        connection.login.user = user.id
+        connection.login.claim = nil
+        connection.parser.isAuthenticated = true
+    }
+
+    /// For a new connection, and for RESET.
+    func logOut(_ connection: ClientConnection) {
+        if connection.bytesIn > 0 { connection.login.since = connection.login.command.place }
+        connection.login.isAccepted = false
+        connection.login.isGuarded = true
+        connection.login.user = 0
+        connection.login.claim = nil
+        connection.parser.isAuthenticated = isOrWouldBeAccepted(connection)
+    }
+
+    /// Parses the next command again from its start, with the limits for unauthenticated clients.
+    private func restrictParser(_ connection: ClientConnection) {
+        connection.parser = RequestParser(limits: context.configuration.requestLimits)
+        connection.parser.isAuthenticated = false
+    }
+
+    /// The users have changed. Closes the connections whose user is gone, or that receive something their user may no longer see.
+    func followUsers() {
+        let current: Users = replica.machine.users
+        var closing: [ClientConnection] = []
+        for connection in clients.all where connection.login.isAccepted && !connection.isClosing {
+            if let user = current[id: connection.login.user], !user.isRestricted || mayStay(connection, as: user) {
+                connection.login.isGuarded = user.isRestricted
+            } else {
+                closing.append(connection)
+            }
+        }
+        for connection in closing.ordered(by: { $0.id < $1.id }) { clients.closeAfterReply(connection) }
+        users.usersChanged()
+    }
+
+    private func mayStay(_ connection: ClientConnection, as user: User) -> Bool {
+        if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
+        return !subscribers.isSubscribed(connection)
+            || replica.machine.allows(user, subscriptionsOf: context.reference(to: connection))
+    }
+
+    // MARK: passwords
+
+    /// When this host may try a password for this user name again; nil if it has not failed recently.
+    func nextAttempt(with credentials: Credentials, from connection: ClientConnection) -> Instant? {
+        throttle.nextAttempt(of: throttleKey(credentials, connection))
+    }
+
+    private func throttleKey(_ credentials: Credentials, _ connection: ClientConnection) -> UInt64 {
+        (Array(ClientAddress.host(of: connection.address).utf8) + [0] + credentials.name).withView {
+            hash($0, seed: replica.machine.seed)
+        }
+    }
+
+    /// Returns false after replying with the error; the connection keeps its user then.
+    func logIn(_ connection: ClientConnection, with credentials: Credentials) -> Bool {
+        guard let user = users.known[name: credentials.name], user.accepts(credentials.hash) else {
+            throttle.failed(throttleKey(credentials, connection), at: context.now.instant)
+            denials.note(Denial(.auth, ByteView("AUTH"), user: credentials.name), .toplevel, connection)
+            denials.logRefusedLogin(connection, "wrong name or password; ACL LOG has more")
+            clients.replyError(connection, "WRONGPASS invalid username-password pair or user is disabled.")
+            return false
+        }
+        if isConfirmed(connection) {
+            accept(connection, as: user)
+        } else {
+            check(!connection.login.isAccepted, "an accepted connection changes its user only by confirmed users")
+            connection.login.claim = credentials
+            connection.login.since = connection.login.command.place
+            connection.parser.isAuthenticated = true
+        }
+        return true
+    }
+}

@@ -1,0 +1,194 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Checks a command before it is dispatched: is its client authenticated, and may it run the command? (docs/internals/access.md)
+final class CommandAdmission {
+    /// How long a status command waits for confirmed users before the known ones decide, and how long if those would refuse it.
+    private static let confirmationWait: Nanoseconds = .milliseconds(100)
+    private static let confirmationWaitBeforeRefusal: Nanoseconds = .milliseconds(750)
+    /// After this long without a leader, the node is not merely starting or between two leaders.
+    private static let cutOffAfter: Nanoseconds = .milliseconds(1000)
+
+    private static let protectedModeError: String =
+        "DENIED this node runs in protected mode: the user 'default' has no password, so only clients on the loopback interface are served. From "
+        + "there, set a password (CONFIG SET requirepass), or let everybody in (CONFIG SET protected-mode no); or start kvd with --requirepass-file or --aclfile"
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let users: UserDirectory
+    private let denials: DenialRecorder
+    private let authenticator: Authenticator
+    private let transactions: Transactions
+    private let busyScript: BusyScriptCommands
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
+        _ users: UserDirectory, _ denials: DenialRecorder, _ authenticator: Authenticator, _ transactions: Transactions,
+        _ busyScript: BusyScriptCommands
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.clients = clients
+        self.recorder = recorder
+        self.users = users
+        self.denials = denials
+        self.authenticator = authenticator
+        self.transactions = transactions
+        self.busyScript = busyScript
+    }
+
+    /// Nil if the command may proceed. It begins `rest` bytes before the end of the input.
+    func admit(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch? {
+        authenticator.noteCommand(of: connection, rest: rest)
+        let local: LocalCommand? = context.traits.local(command)
+        if local == .quit || local == .reset { return nil }
+        let isConfirmed: Bool = authenticator.isConfirmed(connection)
+        if isConfirmed { authenticator.settleLogin(connection) }
+        let credentials: Credentials? = connection.transaction == nil ? Credentials(in: arguments, of: local) : nil
+        if let credentials, let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
+        {
+            // Clients that have given up must not queue up ahead of the right password.
+            guard connection.hasInputEnded && connection.isIdle else { return authenticator.retry(connection, at: next) }
+            return refuseAndClose(connection, "ERR too many wrong passwords from this host, try again")
+        }
+        if !connection.login.isAccepted {
+            return admitUnauthenticated(command, arguments, connection, hasCredentials: credentials != nil)
+        }
+        if (credentials != nil || local == .aclSave) && !isConfirmed { return awaitOrRefuse(command, arguments, connection) }
+        if connection.login.isGuarded,
+            let denial = replica.machine.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
+        {
+            // The permission may have been granted through another node just now.
+            if !isConfirmed && !isCutOff { return authenticator.awaitConfirmation(connection) }
+            return deny(command, arguments, connection, denial)
+        }
+        return context.traits.mayHoldSecrets(command.index) ? keepPasswordsOutOfLog(command, arguments, connection) : nil
+    }
+
+    private func admitUnauthenticated(
+        _ command: Command, _ arguments: Arguments, _ connection: ClientConnection, hasCredentials: Bool
+    ) -> Dispatch? {
+        let known: Users = users.known
+        let user: User? = users.claimedUser(connection, in: known)
+        let denial: Denial? = user?.denial(of: command, arguments, replica.table)
+        if !authenticator.isConfirmed(connection) {
+            // A password waits equally long, right or wrong: the delay would reveal it before the attempt is counted.
+            let passes: Bool = !hasCredentials && user != nil && denial == nil
+            if !knownUsersDecide(command, connection, passes: passes) { return awaitOrRefuse(command, arguments, connection) }
+            // Closed, or the commands after a refused MULTI or SELECT could be executed without it.
+            if !passes && !users.hasClusterUsers && known.standard.isOpen { return refuseAndClose(connection, loadingError) }
+        }
+        if users.isShutOutByProtectedMode(connection, known) {
+            denials.logRefusedLogin(connection, "protected mode is on, and the user 'default' has no password")
+            context.statistics.connectionsRejected += 1
+            return refuseAndClose(connection, CommandAdmission.protectedModeError)
+        }
+        if let denial { return deny(command, arguments, connection, denial) }
+        if user != nil || command.flags.contains(.noAuth) && connection.transaction == nil { return nil }
+        return refuse(command, arguments, connection, "NOAUTH Authentication required.")
+    }
+
+    // MARK: without confirmed users
+
+    private var isCutOff: Bool {
+        if disk.isStuck || replica.isDiverged { return true }
+        return replica.raft.leader == nil
+            && replica.leaderlessSince.map { context.now.instant - $0 >= CommandAdmission.cutOffAfter } ?? false
+    }
+
+    /// Whether the users that the node knows may decide. They do for what an operator needs from a cluster in trouble, never for a command on data.
+    ///
+    /// - Parameter passes: whether they would admit the command.
+    private func knownUsersDecide(_ command: Command, _ connection: ClientConnection, passes: Bool) -> Bool {
+        let local: LocalCommand? = context.traits.local(command)
+        if connection.transaction != nil { return local == .discard }
+        let wait: Nanoseconds = passes ? CommandAdmission.confirmationWait : CommandAdmission.confirmationWaitBeforeRefusal
+        let hasWaited: Bool = replica.isRefusingCommands || context.now.instant - connection.login.command.seenAt >= wait
+        if replica.machine.isSuspended && hasWaited && users.hasClusterUsers
+            && (local == .shutdown || busyScript.answersAtOnce(command))
+        {
+            return true
+        }
+        switch local {
+        case nil, .monitor, .clientTracking, .configSet, .aclLoad, .aclSave: return false
+        case .memberAdd, .memberRemove: return isCutOff && replica.raft.leader == nil
+        case .memberList: return hasWaited || isCutOff
+        case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotFetch, .snapshotAbort, .snapshotRemove: return isCutOff
+        default: return command.flags.contains(.admin) ? isCutOff && users.hasClusterUsers : hasWaited || isCutOff
+        }
+    }
+
+    private func awaitOrRefuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch {
+        if !authenticator.cannotConfirm(connection) { return authenticator.awaitConfirmation(connection) }
+        return refuse(command, arguments, connection, replica.isRefusingCommands ? replica.refusal : loadingError)
+    }
+
+    private var loadingError: String {
+        let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.machine.clusterVersion < .third
+        return "LOADING this node does not have the cluster's users yet, the command was not executed"
+            + (isTooOld ? "; there are users when all nodes run a release that has them" : "")
+    }
+
+    // MARK: passwords
+
+    /// A password stays in the input of the node that it was sent to; the log gets only hashes. Nil if the command may proceed.
+    private func keepPasswordsOutOfLog(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch? {
+        switch command.access {
+        case .setUser:
+            do {
+                arguments.replace(with: try Rules.concealed(arguments.copies, table: replica.table))
+                return nil
+            } catch {
+                return refuse(command, arguments, connection, "ERR \(error)")
+            }
+        case .once where context.traits.wrapsSecrets(command, arguments):
+            return refuse(
+                command, arguments, connection,
+                "ERR KV.ONCE is for commands on data, and for none that may hold a password; nothing was executed")
+        case .setParameter where (1..<arguments.count).contains(where: { arguments[$0].equalsIgnoringCase("requirepass") }):
+            return refuse(command, arguments, connection, "ERR 'requirepass' is set with CONFIG SET")
+        case .dryRun where connection.transaction == nil && context.traits.wrapsSecrets(command, arguments):
+            // A read next to writes would go through the log, so this one runs alone.
+            if !connection.isIdle { return .mustWait }
+            connection.awaitsOutcome = true
+            return nil
+        default: return nil
+        }
+    }
+
+    // MARK: refusals
+
+    private func refuseAndClose(_ connection: ClientConnection, _ text: String) -> Dispatch {
+        clients.replyError(connection, text)
+        clients.closeAfterReply(connection)
+        return .taken
+    }
+
+    private func deny(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ denial: Denial) -> Dispatch {
+        if !connection.isIdle { return .mustWait }
+        connection.lastCommandName = command.fullName
+        denials.note(denial, connection.transaction == nil ? .toplevel : .multi, connection)
+        return refuse(command, arguments, connection, "NOPERM \(denial.message)")
+    }
+
+    /// Answers with an error once the connection is idle. An open transaction fails.
+    private func refuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ text: String) -> Dispatch {
+        if !connection.isIdle { return .mustWait }
+        recorder.noteRejected(command)
+        guard let transaction = connection.transaction else {
+            connection.lastCommandAt = context.now.instant
+            return clients.refuseInOrder(connection, text)
+        }
+        if Transactions.isExecOnce(command, arguments) || context.traits.local(command) == .exec {
+            return transactions.abort(command, arguments, connection, because: text)
+        }
+        transactions.refuseQueued(connection, transaction, text)
+        return .taken
+    }
+}

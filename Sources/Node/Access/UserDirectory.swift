@@ -1,0 +1,83 @@
+import Base
+import Consensus
+import Database
+
+/// The users that a node goes by: the cluster's, or those it was started with until the cluster has any.
+final class UserDirectory: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private var hasProposedFirstUsers: Bool = false
+    /// Whether this incarnation has had the cluster's users.
+    private var isLoaded: Bool = false
+    private var hasWarned: Bool = false
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+    }
+
+    /// The node was started with users, and the cluster has none yet. Until it has, no client is accepted.
+    var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet }
+
+    /// Whether the state machine has users that were the cluster's at some time. That of a new or emptied node has not.
+    var hasClusterUsers: Bool { !replica.raft.isReturning && !replica.machine.isBlank && !awaitsFirstUsers }
+
+    /// The best that the node knows without asking the leader.
+    var known: Users { (awaitsFirstUsers ? context.options.access.firstUsers : nil) ?? replica.machine.users }
+
+    /// Whether protected mode is on. A node that can't tell behaves as in a new cluster.
+    var isProtected: Bool {
+        if let own = context.options.access.protectedMode { return own }
+        return replica.machine.accessParameters.isProtected || !hasClusterUsers && context.options.access.protectsNewCluster
+    }
+
+    func isShutOutByProtectedMode(_ connection: ClientConnection, _ users: Users) -> Bool {
+        isProtected && users.standard.isOpen && !ClientAddress.isLoopback(ClientAddress.host(of: connection.address))
+    }
+
+    /// The user that a connection which is not accepted yet would be; nil for none.
+    func claimedUser(_ connection: ClientConnection, in users: Users) -> User? {
+        if isShutOutByProtectedMode(connection, users) { return nil }
+        guard let claim = connection.login.claim else { return users.standard.isOpen ? users.standard : nil }
+        return users[name: claim.name].flatMap { $0.accepts(claim.hash) ? $0 : nil }
+    }
+
+    /// For the operator, if any host on the network is let in; otherwise empty.
+    var warning: String {
+        let host: String = context.options.server.clientAddress
+        if host.isEmpty || ClientAddress.isLoopback(host) || isProtected || !known.standard.isOpen { return "" }
+        return "whoever reaches this node is let in without a password: set one with CONFIG SET requirepass"
+    }
+
+    func beforeProposing() {
+        if !isLoaded { load() }
+    }
+
+    /// Proposes the users that this node was started with, if the cluster has none.
+    private func load() {
+        let first: Users? = context.options.access.firstUsers
+        if hasClusterUsers {
+            isLoaded = true
+            if let first, first.text != replica.machine.users.text {
+                context.log(
+                    .notice, "the cluster has other users or passwords than this node was started with: the cluster's count")
+            }
+            return usersChanged()
+        }
+        guard awaitsFirstUsers, !hasProposedFirstUsers, replica.machine.clusterVersion >= .third, replica.leader != nil, let first
+        else { return }
+        hasProposedFirstUsers = true
+        let bytes = ByteBuffer()
+        bytes.append([Notice.firstUsers.rawValue] + first.text)
+        proposer.propose(bytes, argumentEnds: [1, bytes.count])
+    }
+
+    func usersChanged() {
+        guard isLoaded else { return }
+        let warning: String = warning
+        if !warning.isEmpty && !hasWarned { context.log(.warning, warning) }
+        hasWarned = !warning.isEmpty
+    }
+}

@@ -1,0 +1,175 @@
+import Base
+import Database
+import RESP
+
+/// Replies to blocking commands (docs/internals/blocking.md). The state machine decides who waits and who is served.
+///
+/// A popped element is a *pending delivery* until its reply has left this node, which then confirms it (`Notice.handedOver`). Until then the other
+/// nodes may requeue it if they take this node for gone. So the reply is written at once only while that can't have happened
+/// (`Proposer.holdsDeliveryLease`); otherwise the node claims the element through the log first (`Notice.claim`).
+final class BlockedClients: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private(set) var count: Int = 0
+    private let innerArguments: Arguments = Arguments()
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ recorder: CommandRecorder) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.clients = clients
+        self.recorder = recorder
+    }
+
+    /// A command with the `blocking` flag is proposed. If it can block, later commands wait for its outcome.
+    func noteCommand(_ command: Command, _ arguments: Arguments, of connection: ClientConnection) {
+        if command.kind == .once {
+            innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
+            guard case .command(let inner) = replica.table.resolve(innerArguments), inner.mayWait(innerArguments) else { return }
+        } else if !command.mayWait(arguments) {
+            return
+        }
+        connection.awaitsOutcome = true
+        connection.hasReplicatedState = true
+    }
+
+    /// The connection's command found no data.
+    func block(_ connection: ClientConnection) {
+        if let index = replica.machine.commandIndex { recorder.deferReply(index, replica.machine.arguments, connection) }
+        connection.isBlocked = true
+        count += 1
+        if connection.hasInputEnded { closeHalfClosed(connection) }
+        clients.regulateReading(connection)
+    }
+
+    func unblock(_ connection: ClientConnection) {
+        if !connection.isBlocked { return }
+        connection.isBlocked = false
+        count -= 1
+    }
+
+    /// As in Redis, a blocked client that has closed its sending side counts as gone: an element popped for it could be lost.
+    func closeHalfClosed(_ connection: ClientConnection) {
+        if !connection.isClosing { clients.close(connection, .atOnce) }
+    }
+
+    /// Whether the state machine has the connection's only unanswered command as blocked.
+    func isBlockedInState(_ connection: ClientConnection) -> Bool {
+        connection.proposalsInFlight == 1 && connection.claimed == nil
+            && replica.machine.isWaiting(context.reference(to: connection))
+    }
+
+    /// For the simulator: the first blocked connection that the state machine does not know.
+    var forgottenClient: ConnectionID? {
+        if count == 0 { return nil }
+        return clients.all.filter {
+            $0.isBlocked && $0.claimed == nil && !$0.isClosing && !replica.machine.isWaiting(context.reference(to: $0))
+        }.map(\.id).min()
+    }
+
+    var leak: String? { count == clients.all.count(where: \.isBlocked) ? nil : "a wrong count of blocked clients" }
+
+    // MARK: replies
+
+    /// Answers a command that was blocked.
+    ///
+    /// - Parameter delivery: the number of the pending delivery in the reply; 0 for none.
+    func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
+        guard let connection = clients.open(number) else { return }
+        if isPlanted("serveTwice") && !connection.isBlocked { return }
+        check(connection.proposalsInFlight > 0, "a command is answered once")
+        if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
+        if delivery != 0 && !proposer.holdsDeliveryLease { return claim(delivery, connection, reply) }
+        write(reply, to: connection, delivery: delivery)
+    }
+
+    private func write(_ reply: ByteView, to connection: ClientConnection, delivery: UInt64) {
+        var writer: ReplyWriter = connection.writer
+        if connection.skippedProposal != 0 {
+            writer.discards = true
+            connection.skippedProposal = 0
+        }
+        let before: Int = connection.output.count
+        writer.preformatted(reply)
+        connection.noteReply(bytes: connection.output.count - before)
+        if clients.countIfError(connection, from: before), let index = connection.owed?.index { recorder.noteFailed(index) }
+        if delivery != 0 { awaitSending(delivery, connection) }
+        // The time for which it was blocked is not latency.
+        connection.owed?.taken = context.now.instant
+        recorder.noteDeferredReply(connection)
+        unblock(connection)
+        connection.proposalsInFlight -= 1
+        clients.didReply(connection)
+        clients.resumeIfIdle(connection)
+    }
+
+    /// A command has popped an element without blocking, and its reply is in the output from `start` on. Returns false, and takes the reply back,
+    /// if it must not be sent yet.
+    func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int) -> Bool {
+        if context.lifecycle.hasEndedIncarnation {
+            connection.output.truncate(to: start)
+            closeUnanswered(connection)
+            return false
+        }
+        if proposer.holdsDeliveryLease {
+            awaitSending(delivery, connection)
+            return true
+        }
+        let reply: [UInt8] = connection.output.view.dropFirst(start).array
+        connection.output.truncate(to: start)
+        reply.withView { claim(delivery, connection, $0) }
+        return false
+    }
+
+    // MARK: pending deliveries
+
+    private func awaitSending(_ delivery: UInt64, _ connection: ClientConnection) {
+        connection.pendingDeliveries.append((delivery, end: connection.output.passed + connection.output.count))
+        connection.hasUnrecoverableDelivery = true
+        clients.awaitOutput(of: connection.id)
+    }
+
+    /// Confirms the deliveries whose replies have been sent. Later ones wait for as long as the client takes to read.
+    func confirmSent(_ connection: ClientConnection) {
+        let sent = connection.pendingDeliveries.prefix {
+            $0.end <= connection.output.passed || isPlanted("confirmUnsentHandover")
+        }
+        if sent.isEmpty { return }
+        proposer.propose(.handedOver, sent.map(\.number))
+        connection.pendingDeliveries.removeFirst(sent.count)
+        if connection.pendingDeliveries.isEmpty { connection.hasUnrecoverableDelivery = false }
+    }
+
+    /// Keeps a reply until the log says whether its element still belongs to the client.
+    private func claim(_ delivery: UInt64, _ connection: ClientConnection, _ reply: ByteView) {
+        connection.claimed = (delivery, reply.array)
+        proposer.propose(.claim, delivery, connection.id.rawValue)
+    }
+
+    func claimAnswered(_ number: UInt64, isGranted: Bool) {
+        guard let connection = clients.open(number), let (delivery, reply) = connection.claimed else { return }
+        connection.claimed = nil
+        if !isGranted && !isPlanted("refusedClaimCounts") || context.lifecycle.hasEndedIncarnation {
+            return closeUnanswered(connection)
+        }
+        reply.withView { reply in
+            // The answer renews the lease, unless it took too long.
+            if proposer.holdsDeliveryLease {
+                write(reply, to: connection, delivery: delivery)
+            } else {
+                claim(delivery, connection, reply)
+            }
+        }
+    }
+
+    /// The element that was popped for the client is requeued, or has been.
+    private func closeUnanswered(_ connection: ClientConnection) {
+        context.log(
+            .notice,
+            "closed client \(connection.address): what was taken out for it goes back, as this node ends or was not heard of")
+        clients.close(connection, .afterOutput)
+    }
+}

@@ -1,0 +1,126 @@
+import Base
+import Database
+import RESP
+
+/// What clients are answered while a script is suspended: the commands about the script, and after `busy-reply-threshold` a BUSY error for
+/// nearly all others.
+final class BusyScriptCommands {
+    private let context: NodeContext
+    private let replica: Replica
+    private let scripts: ScriptSupervisor
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let transactions: Transactions
+    private let reads: ReadServer
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable,
+        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer
+    ) {
+        self.context = context
+        self.replica = replica
+        self.scripts = scripts
+        self.clients = clients
+        self.recorder = recorder
+        self.transactions = transactions
+        self.reads = reads
+    }
+
+    /// Nil if the command takes its usual path.
+    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        guard replica.machine.isScriptSuspended, let since = scripts.runningSince else { return nil }
+        if isAboutScript(command) {
+            if connection.transaction != nil { return nil }
+            if !connection.isIdle { return .mustWait }
+            connection.beginReply()
+            recorder.noteTaken(command, arguments, from: connection)
+            if command.kind == .functionStats {
+                describeScript(connection.writer, since: since)
+            } else {
+                kill(connection, isFunction: command.kind == .functionKill)
+            }
+            clients.didReply(connection)
+            return .taken
+        }
+        if !isBusy(for: command) { return nil }
+        recorder.noteRejected(command)
+        let local: LocalCommand? = context.traits.local(command)
+        if let transaction = connection.transaction {
+            if local == .exec { return transactions.abort(command, arguments, connection, because: scripts.busyError) }
+            transactions.refuseQueued(connection, transaction, scripts.busyError)
+            return .taken
+        }
+        if connection.isIdle { connection.lastCommandAt = context.now.instant }
+        return clients.refuseInOrder(
+            connection,
+            scripts.busyError + (local == .snapshotTake ? " No snapshot can record the state in the middle of a script." : ""))
+    }
+
+    /// Whether a command outside of a transaction is answered without waiting for the script.
+    func answersAtOnce(_ command: Command) -> Bool {
+        if !replica.machine.isScriptSuspended || scripts.runningSince == nil { return false }
+        return isAboutScript(command) || isBusy(for: command) || scripts.isOverdue && isStatusCommand(command)
+    }
+
+    private func isAboutScript(_ command: Command) -> Bool {
+        [.scriptKill, .functionKill, .functionStats].contains(command.kind)
+    }
+
+    private func isStatusCommand(_ command: Command) -> Bool {
+        [.info, .kvStatus, .memberList, .snapshotList, .snapshotStatus].contains(context.traits.local(command))
+    }
+
+    private func isBusy(for command: Command) -> Bool {
+        if !scripts.isOverdue || command.flags.contains(.allowBusy) || isStatusCommand(command) { return false }
+        // Without a leader, clients are told that instead. A snapshot needs no leader, but would wait for the script.
+        return replica.leader != nil && !replica.isRefusingCommands || context.traits.local(command) == .snapshotTake
+    }
+
+    /// A read-only script runs only here and ends at once. A script in the log must end at the same instruction on every node.
+    private func kill(_ connection: ClientConnection, isFunction: Bool) {
+        let machine: StateMachine = replica.machine
+        if machine.scriptAtWork?.isFunction != isFunction {
+            let other: String =
+                isFunction ? "a script is at work: SCRIPT KILL ends it" : "a function is at work: FUNCTION KILL ends it"
+            return clients.replyError(connection, "BUSY \(other).")
+        }
+        guard let script = machine.scriptInLog else {
+            reads.killScript()
+            return connection.writer.ok()
+        }
+        if machine.scriptHasWritten { return clients.replyError(connection, ScriptSupervisor.hasWrittenError) }
+        if !machine.scriptTakesOrders {
+            return clients.replyError(
+                connection,
+                "UNKILLABLE the script began while there were nodes of an earlier release. It ends at the latest with "
+                    + "script-max-instructions.")
+        }
+        if replica.isRefusingCommands { return clients.replyError(connection, replica.refusal) }
+        connection.waiting = .scriptEnd
+        scripts.kill(script, for: connection.id)
+    }
+
+    /// FUNCTION STATS
+    private func describeScript(_ writer: ReplyWriter, since: Instant) {
+        let (counts, script) = (replica.machine.scriptFigures, replica.machine.scriptAtWork)
+        let words: [[UInt8]] = reads.suspended?.words ?? script?.words ?? []
+        writer.map(2)
+        writer.bulk("running_script")
+        writer.map(3)
+        writer.bulk("name")
+        (script?.name ?? []).withView { writer.bulk($0) }
+        writer.bulk("command")
+        writer.array(words.count)
+        for word in words { word.withView { writer.bulk($0) } }
+        writer.bulk("duration_ms")
+        writer.integer(Int((context.now.instant - since).rawValue / 1_000_000))
+        writer.bulk("engines")
+        writer.map(1)
+        writer.bulk("LUA")
+        writer.map(2)
+        writer.bulk("libraries_count")
+        writer.integer(counts.libraries)
+        writer.bulk("functions_count")
+        writer.integer(counts.functions)
+    }
+}

@@ -1,0 +1,42 @@
+import Base
+import Database
+
+/// Describes a connection as CLIENT LIST and ACL LOG show it.
+final class ClientDescriber {
+    private let context: NodeContext
+    private let replica: Replica
+    private let subscribers: Subscribers
+
+    init(_ context: NodeContext, _ replica: Replica, _ subscribers: Subscribers) {
+        self.context = context
+        self.replica = replica
+        self.subscribers = subscribers
+    }
+
+    func userName(of connection: ClientConnection) -> [UInt8] {
+        connection.login.claim?.name ?? replica.machine.users[id: connection.login.user]?.name ?? []
+    }
+
+    func describe(_ connection: ClientConnection) -> String {
+        let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
+        let idle = (context.now.instant - connection.lastCommandAt).rawValue / 1_000_000_000
+        let name = String(decoding: connection.name, as: UTF8.self)
+        let user = String(decoding: userName(of: connection), as: UTF8.self)
+        let listening = subscribers.counts(of: connection)
+        let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
+        let marks =
+            (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
+            + (connection.isBlocked ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
+            + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
+        let flags = marks.isEmpty || marks == "T" ? "N" + marks : marks
+        return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
+            + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"
+            + " psub=\(listening.patterns) ssub=\(listening.shards)"
+            + " multi=\(connection.transaction?.commands ?? -1) watch=\(watched ?? 0) qbuf=\(connection.input.count) qbuf-free=0"
+            + " argv-mem=0 multi-mem=\(connection.transaction?.bytes.count ?? 0) rbs=0 rbp=0 obl=0 oll=0"
+            + " omem=\(connection.output.count) tot-mem=\(connection.input.capacity + connection.output.capacity) events=r"
+            + " cmd=\(connection.lastCommandName) user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
+            + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
+            + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
+    }
+}

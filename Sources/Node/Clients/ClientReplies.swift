@@ -1,0 +1,241 @@
+import Base
+import Database
+import RESP
+
+/// The replica's `ReplySink`: executes the commands of this node's clients with their connection's output as the reply buffer.
+final class ClientReplies: ReplySink {
+    /// A command whose script continues in a later turn. Others may write to the connection until then.
+    private struct SuspendedCommand {
+        let connection: ClientConnection
+        let discards: Bool
+        /// Its reply so far (the beginning of a transaction's), and where that began in the output.
+        let reply: [UInt8]
+        let start: Int
+    }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let clients: ClientTable
+    private let monitors: MonitorFeed
+    private let recorder: CommandRecorder
+    private let subscribers: Subscribers
+    private let blocked: BlockedClients
+    private let tracker: KeyTracker
+    private let authenticator: Authenticator
+    private let deliveries: DeliveryRouter
+    private let reads: ReadServer
+    private let transaction: RunningTransaction
+    private var suspended: SuspendedCommand?
+    private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ monitors: MonitorFeed,
+        _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
+        _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction
+    ) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.clients = clients
+        self.monitors = monitors
+        self.recorder = recorder
+        self.subscribers = subscribers
+        self.blocked = blocked
+        self.tracker = tracker
+        self.authenticator = authenticator
+        self.deliveries = deliveries
+        self.reads = reads
+        self.transaction = transaction
+    }
+
+    // MARK: writes
+
+    func executeOwn(_ item: StateMachine.Item, on machine: StateMachine) -> Bool {
+        guard let connection = clients[item.connection] else {
+            if item.kind == .notice, let taken = proposer.takenAt(item.number) { proposer.noteContact(taken) }
+            // An internal command, or the client has left; it is executed all the same.
+            machine.execute(reply: discardingWriter)
+            return false
+        }
+        check(connection.proposalsInFlight > 0, "a command is answered once")
+        var writer: ReplyWriter = connection.writer
+        if connection.skippedProposal == item.number {
+            writer.discards = true
+            connection.skippedProposal = 0
+        }
+        if connection.owesReplies { clients.releaseQueuedReplies(connection, before: item.number) }
+        if writer.discards, case .command(let command) = machine.resolution, command.changesSubscriptions, !connection.isClosing {
+            writer = ReplyWriter(connection.output, version: connection.version)
+        }
+        let start: Int = connection.output.count
+        if connection.tracking != nil, case .command(let command) = machine.resolution {
+            tracker.noteRead(command, machine.arguments, by: connection)
+        }
+        // A write replies with no more than it removes, and that must not be lost.
+        if !machine.isPlainWrite { clients.limitReply(connection) }
+        if case .transaction = item.kind {
+            transaction.begin(connection, taken: proposer.takenAt(item.number), discards: writer.discards)
+            machine.execute(reply: writer, host: transaction)
+        } else {
+            machine.execute(reply: writer)
+        }
+        if machine.isSuspended {
+            suspend(connection, discards: writer.discards, from: start)
+        } else {
+            finish(item, connection, discards: writer.discards, from: start, machine)
+        }
+        return tracker.hasPendingReads
+    }
+
+    /// The item is executed, and its reply is in the output from `start` on.
+    @inline(__always)
+    private func finish(
+        _ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from start: Int, _ machine: StateMachine
+    ) {
+        clients.endReplyLimit(connection, from: start, wasExecuted: true)
+        if case .transaction = item.kind {
+            transaction.end()
+        } else if connection.tracking != nil, case .command(let command) = machine.resolution {
+            tracker.noteFinished(command, machine.arguments, by: connection)
+        }
+        let index: Int? = machine.commandIndex
+        let taken: Instant? = index == nil ? nil : proposer.takenAt(item.number)
+        if let taken { proposer.noteContact(taken) }
+        if machine.isWaiting {
+            if discards { connection.skippedProposal = item.number }
+            return blocked.block(connection)
+        }
+        if machine.handover != 0 && !blocked.mayDeliver(machine.handover, connection, from: start) { return }
+        connection.noteReply(bytes: connection.output.count - start)
+        if clients.countIfError(connection, from: start), let index { recorder.noteFailed(index) }
+        if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
+        connection.proposalsInFlight -= 1
+        if !discards { clients.didReply(connection) }
+        if connection.owesReplies && connection.proposalsInFlight == 0 { clients.releaseQueuedReplies(connection, before: .max) }
+        clients.resumeIfIdle(connection)
+    }
+
+    func deliver(after item: StateMachine.Item?) { deliveries.deliver(after: item) }
+    func willApplyEntries() { subscribers.willApplyEntries() }
+
+    func didApplyEntries() {
+        subscribers.didApplyEntries()
+        tracker.broadcastChanges()
+    }
+
+    func proposalQueueShrank() {
+        if proposer.queue.bytes <= context.options.limits.proposalBytesMax / 2 { clients.capacityIsFree() }
+    }
+
+    // MARK: suspended scripts
+
+    var hasSuspendedItem: Bool { suspended != nil }
+
+    private func suspend(_ connection: ClientConnection, discards: Bool, from start: Int) {
+        connection.output.suspendLimit()
+        let reply: [UInt8] = connection.output.view.dropFirst(start).array
+        connection.output.truncate(to: start)
+        suspended = SuspendedCommand(connection: connection, discards: discards, reply: reply, start: start)
+    }
+
+    func resumeItem(payload: ByteView) {
+        let machine: StateMachine = replica.machine
+        let item: StateMachine.Item = machine.current
+        if let own = suspended { resume(own, item, payload: payload, machine) } else { machine.goOn(payload: payload) }
+        if !machine.execution.deliveries.isEmpty || tracker.hasPendingReads { deliveries.deliver(after: item) }
+    }
+
+    private func resume(_ own: SuspendedCommand, _ item: StateMachine.Item, payload: ByteView, _ machine: StateMachine) {
+        let isConnected: Bool = clients[own.connection.id] === own.connection
+        if !isConnected && transaction.abandon() { machine.forgetHost() }
+        var start: Int?
+        machine.goOn(payload: payload) {
+            let place: Int = own.connection.output.count
+            own.connection.output.append(own.reply)
+            clients.limitReply(own.connection)
+            transaction.moveReply(by: place - own.start)
+            start = place
+        }
+        // Nil while the script is still running.
+        guard let start else { return }
+        // Another script of the same transaction may be suspended now.
+        if machine.isSuspended { return suspend(own.connection, discards: own.discards, from: start) }
+        suspended = nil
+        if isConnected { finish(item, own.connection, discards: own.discards, from: start, machine) }
+    }
+
+    func resumeRead() -> Bool {
+        reads.resumeScript()
+        return reads.suspended != nil
+    }
+
+    func scriptWasDropped() {
+        suspended = nil
+        transaction.abandon()
+        reads.restartScript()
+    }
+
+    // MARK: reads and local commands
+
+    func serve(_ batch: ReadQueue.Batch) -> Bool {
+        reads.serve(batch)
+        if batch.served < batch.reads.count { return false }
+        if !batch.logins.isEmpty { authenticator.readIndexResolved(for: batch.logins, isConfirmed: true) }
+        return true
+    }
+
+    func refuse(_ batch: ReadQueue.Batch, _ error: String) {
+        authenticator.readIndexResolved(for: batch.logins, isConfirmed: false)
+        reads.refuse(batch, error)
+    }
+
+    func complete(_ client: ConnectionID, error: String?) {
+        guard let connection = clients[client] else { return }
+        if let error { clients.replyError(connection, error) } else { connection.writer.ok() }
+        recorder.noteDeferredReply(connection)
+        clients.endWait(connection)
+    }
+
+    func isConnected(_ client: ConnectionID) -> Bool { clients[client] != nil }
+    var hasBlockedClients: Bool { blocked.count > 0 }
+
+    // MARK: a new state machine
+
+    func stateMachineReplaced(_ old: StateMachine) {
+        let machine: StateMachine = replica.machine
+        monitors.configure(machine)
+        if !isPlanted("installStopsTracking") { machine.tellsOfChanges = old.tellsOfChanges }
+        // This node has not seen what changed in between.
+        if !isPlanted("installKeepsCaches") { tracker.invalidateAll() }
+        if !isPlanted("keepUnknown") { closeClientsWithUnknownReplies(machine) }
+        authenticator.followUsers()
+        deliveries.sendMissedMessages(after: isPlanted("installSkipsMissed") ? machine.changes : old.changes)
+    }
+
+    /// A state file says which of this node's commands were executed, but not what they replied. Their connections are closed, which leaves the
+    /// outcome unknown to the client (docs/design.md, 4.5). Connections whose commands all come later notice nothing.
+    private func closeClientsWithUnknownReplies(_ machine: StateMachine) {
+        guard let last = machine.lastApplied(of: context.id), last.incarnation == context.incarnation else { return }
+        let served: [UInt64] = clients.all.filter { ($0.isBlocked || $0.claimed != nil) && !blocked.isBlockedInState($0) }.map(
+            \.id.rawValue)
+        var closed: Int = 0
+        for number in Set(proposer.queue.connections(through: last.number) + served).ordered() {
+            guard let connection = clients.open(number) else { continue }
+            if blocked.isBlockedInState(connection) {
+                if !connection.isBlocked { blocked.block(connection) }
+                continue
+            }
+            // The client would take later replies for the missing ones.
+            connection.repliesAreOff = true
+            clients.close(connection, .afterOutput)
+            meets("repliesUnknown")
+            closed += 1
+        }
+        context.statistics.clientsClosedForUnknown += UInt64(closed)
+        if closed == 0 { return }
+        context.log(
+            .warning,
+            "closed \(closed) clients: their commands were executed while this node was behind, their replies are not known here")
+    }
+}

@@ -1,0 +1,308 @@
+import Base
+import Database
+import RESP
+
+/// This node's client connections: their output, their flow control, the lists of those that wait, and the one way to close one.
+///
+/// A node works ahead of a client by about `clientAheadBytesMax` of replies. A client with more unsent output than that is a *slow reader* until
+/// all of it has left. Its reads, and its writes that reply with stored data, wait until then; writes with short replies continue up to the output
+/// limit, because applications send millions of those without reading. A command that is in the log is always executed and answered.
+final class ClientTable: NodeComponent {
+    enum Closing {
+        case atOnce
+        /// Once the output has been sent.
+        case afterOutput
+    }
+
+    private let context: NodeContext
+    private var connections: NumberMap<ClientConnection> = NumberMap()
+    /// Stalled connections that can continue, in order.
+    private var resumable: [ConnectionID] = []
+    /// Connections that wait for capacity in the proposal queue.
+    private var waitingForCapacity: [ConnectionID] = []
+    /// Connections for which the driver is to report when their output has left.
+    private var awaitedOutput: [ConnectionID] = []
+    /// The largest reply that this node builds, and the most input that it buffers for one client.
+    private(set) var memoryLimit: Int = MemoryBudget.unlimited
+    /// The limit at the last measurement, and the output that slow readers have built up since: many may ask for a large reply at once.
+    private var measuredLimit: Int = MemoryBudget.unlimited
+    private var unsent: [ConnectionID: Int] = [:]
+    private var unsentBytes: Int = 0
+
+    init(_ context: NodeContext) {
+        self.context = context
+    }
+
+    @inline(__always) subscript(number: UInt64) -> ClientConnection? { connections[number] }
+    @inline(__always) subscript(id: ConnectionID) -> ClientConnection? { connections[id.rawValue] }
+    var count: Int { connections.count }
+    var all: [ClientConnection] { connections.values }
+    var ordered: [ClientConnection] { connections.values.ordered { $0.id < $1.id } }
+
+    /// The connection, unless it is gone or closing.
+    func open(_ number: UInt64) -> ClientConnection? { connections[number].flatMap { $0.isClosing ? nil : $0 } }
+
+    func add(_ connection: ClientConnection) {
+        check(connections[connection.id.rawValue] == nil, "a connection's number is used once")
+        connections[connection.id.rawValue] = connection
+    }
+
+    func remove(_ id: ConnectionID) -> ClientConnection? {
+        guard let removed = connections.removeValue(forKey: id.rawValue) else { return nil }
+        noteUnsent(nil, of: id)
+        return removed
+    }
+
+    func close(_ connection: ClientConnection, _ closing: Closing) {
+        connection.isClosing = true
+        context.effects.closeClients.append((connection.id, afterOutput: closing == .afterOutput))
+    }
+
+    /// Sends the reply that was just written, and closes.
+    func closeAfterReply(_ connection: ClientConnection) {
+        close(connection, .afterOutput)
+        didReply(connection)
+    }
+
+    /// Closes a connection whose unsent output is over a limit, and drops that output.
+    func closeForOutputLimit(_ connection: ClientConnection) {
+        context.statistics.clientsClosedForOutput += 1
+        connection.output.removeAll()
+        close(connection, .atOnce)
+    }
+
+    // MARK: replies
+
+    /// Something was written to the connection's output.
+    @inline(__always)
+    func didReply(_ connection: ClientConnection) {
+        if !connection.isListedForOutput {
+            connection.isListedForOutput = true
+            context.effects.clientOutput.append(connection.id)
+        }
+        if connection.output.count > context.options.limits.clientAheadBytesMax && !connection.isSlowReader {
+            markSlow(connection)
+        }
+    }
+
+    /// Writes an error and counts it.
+    func replyError(_ connection: ClientConnection, _ text: String) {
+        connection.writer.error(text: text)
+        context.statistics.countError(text)
+        didReply(connection)
+    }
+
+    /// Refuses the next command, as soon as all earlier ones are answered.
+    func refuseInOrder(_ connection: ClientConnection, _ text: @autoclosure () -> String) -> Dispatch {
+        if !connection.isIdle { return .mustWait }
+        connection.beginReply()
+        replyError(connection, text())
+        return .taken
+    }
+
+    /// Whether the reply that begins at `start` of the output is an error; counts it if so.
+    @inline(__always) @discardableResult
+    func countIfError(_ connection: ClientConnection, from start: Int) -> Bool {
+        let output: ByteView = connection.output.view
+        guard output.count - start > 1, output[start] == UInt8(ascii: "-") else { return false }
+        countError(output.dropFirst(start))
+        return true
+    }
+
+    private func countError(_ reply: ByteView) {
+        context.statistics.countError(reply.slice(1, (reply.firstIndex(of: 0x20) ?? reply.count) - 1).text)
+    }
+
+    /// Writes a reply that is known now. It is queued if earlier commands of the connection are still in the log.
+    ///
+    /// - Parameter last: the number of this node's last proposal.
+    func replyInOrder(_ connection: ClientConnection, after last: UInt64, _ write: (ReplyWriter) -> Void) {
+        check(connection.readsInFlight == 0, "replies are queued only after commands in the log")
+        if connection.proposalsInFlight == 0 {
+            write(connection.writer)
+            return didReply(connection)
+        }
+        let owed: OwedReplies = connection.owedReplies ?? OwedReplies()
+        connection.owedReplies = owed
+        connection.owesReplies = true
+        let before: Int = owed.bytes.count
+        write(ReplyWriter(owed.bytes, version: connection.version, discards: connection.writer.discards))
+        owed.note(owed.bytes.count - before, behind: last)
+    }
+
+    /// Moves the queued replies that precede the proposal with this number to the output.
+    func releaseQueuedReplies(_ connection: ClientConnection, before number: UInt64) {
+        connection.owedReplies?.release(before: number, to: connection.output)
+        if connection.owedReplies?.bytes.isEmpty ?? true { connection.owesReplies = false }
+        didReply(connection)
+    }
+
+    // MARK: memory
+
+    func setMemoryLimit(_ bytes: Int) {
+        (measuredLimit, memoryLimit, unsentBytes) = (bytes, bytes, 0)
+        unsent.removeAll()
+    }
+
+    private func noteUnsent(_ bytes: Int?, of client: ConnectionID) {
+        unsentBytes += (bytes ?? 0) - (unsent[client] ?? 0)
+        unsent[client] = bytes
+        memoryLimit = max(MemoryReport.workBytesMin, measuredLimit - unsentBytes / 2)
+    }
+
+    /// Limits the reply that is written next. `endReplyLimit` must follow.
+    @inline(__always)
+    func limitReply(_ connection: ClientConnection) { connection.output.limitGrowth(to: memoryLimit) }
+
+    /// Replaces a reply that did not fit with an error.
+    @inline(__always)
+    func endReplyLimit(_ connection: ClientConnection, from start: Int, wasExecuted: Bool) {
+        if connection.output.endLimit() { replaceLargeReply(connection, from: start, wasExecuted: wasExecuted) }
+    }
+
+    @inline(never)
+    private func replaceLargeReply(_ connection: ClientConnection, from start: Int, wasExecuted: Bool) {
+        connection.output.truncate(to: start)
+        connection.output.shrink()
+        connection.writer.error(text: Execution.replyTooLarge(limit: memoryLimit, wasExecuted: wasExecuted))
+    }
+
+    // MARK: flow control
+
+    private func markSlow(_ connection: ClientConnection) {
+        connection.isSlowReader = true
+        noteUnsent(connection.output.count, of: connection.id)
+        awaitOutput(of: connection.id)
+        regulateReading(connection)
+    }
+
+    func markCaughtUp(_ connection: ClientConnection) {
+        connection.isSlowReader = false
+        noteUnsent(nil, of: connection.id)
+    }
+
+    /// Asks the driver for `NodeEvent.clientOutputLeft`.
+    func awaitOutput(of id: ConnectionID) { awaitedOutput.append(id) }
+
+    /// Whether all input waits, because the node is starting or stopping.
+    var takesNoCommands: Bool { context.lifecycle.isStopping || !context.lifecycle.isActive }
+
+    /// Pauses reading from a client while more than `clientWaitingBytesMax` of its input waits for something that ends without the client's
+    /// help: earlier replies, capacity, a pause, or the node's start.
+    ///
+    /// A wait that only the client can end never pauses reading. An incomplete command needs more bytes. Most libraries send a whole pipeline
+    /// before they read a reply, so a slow reader must be allowed to finish. A blocked command may wait forever, and the client's close would go
+    /// unnoticed. In those cases the input limit applies.
+    func regulateReading(_ connection: ClientConnection) {
+        let limit: Int = context.options.limits.clientWaitingBytesMax
+        if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
+        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !connection.isBlocked || takesNoCommands
+        let isPaused: Bool = endsByItself && connection.input.count > limit
+        if isPaused != connection.isReadingPaused {
+            connection.isReadingPaused = isPaused
+            context.effects.reading.append((connection.id, enabled: !isPaused))
+        }
+        if !endsByItself { enforceInputLimit(connection) }
+    }
+
+    private func enforceInputLimit(_ connection: ClientConnection) {
+        let configured: Int = context.options.limits.clientInputBytesMax
+        // The input itself has lowered `memoryLimit` by a quarter of its size.
+        let bytesMax: Int = min(configured, memoryLimit + connection.input.count / 3)
+        if connection.input.count <= bytesMax { return }
+        if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
+            replyError(
+                connection,
+                "OOM the command is larger than the \(MemoryBudget.text(bytesMax)) of memory that node \(context.id) can spare for it; "
+                    + "it was not executed")
+            connection.input.removeAll(keeping: 16)
+            return closeAfterReply(connection)
+        }
+        let reason: String =
+            connection.isSlowReader
+            ? "and it does not read its replies"
+            : connection.isBlocked ? "behind a command that waits for data" : "and hold no whole command"
+        context.log(
+            .warning,
+            "closed client \(connection.address): \(connection.input.count) bytes of input are over the limit of \(bytesMax), \(reason)"
+        )
+        close(connection, .atOnce)
+    }
+
+    // MARK: waiting
+
+    /// Lets a stalled connection continue at the end of this round.
+    func resume(_ id: ConnectionID) { resumable.append(id) }
+
+    @inline(__always)
+    func resumeIfIdle(_ connection: ClientConnection) {
+        if connection.isStalled && !connection.awaitsReader && connection.isIdle && !connection.isPaused { resume(connection.id) }
+    }
+
+    /// The reply that a local command owed has been written.
+    func endWait(_ connection: ClientConnection) {
+        connection.waiting = nil
+        didReply(connection)
+        resumeIfIdle(connection)
+    }
+
+    /// The node has become active: the clients that connected before can continue.
+    func resumeAll() {
+        for connection in ordered where !connection.input.isEmpty {
+            connection.isStalled = true
+            resume(connection.id)
+        }
+    }
+
+    func waitForCapacity(_ id: ConnectionID) { waitingForCapacity.append(id) }
+
+    func capacityIsFree() {
+        if waitingForCapacity.isEmpty { return }
+        resumable.append(contentsOf: waitingForCapacity)
+        waitingForCapacity.removeAll(keepingCapacity: true)
+    }
+
+    var hasResumable: Bool { !resumable.isEmpty }
+
+    func takeResumable() -> [ConnectionID] {
+        defer { resumable.removeAll(keepingCapacity: true) }
+        return resumable
+    }
+
+    // MARK: the end of a turn
+
+    /// Adds the requests for `NodeEvent.clientOutputLeft` to the effects.
+    func requestOutputReports() {
+        if awaitedOutput.isEmpty { return }
+        for id in awaitedOutput {
+            guard let connection = self[id] else { continue }
+            context.effects.awaitOutput.append((id, through: connection.pendingDeliveries.first?.end ?? .max))
+            if connection.hasUnrecoverableDelivery { context.effects.awaitArrival.append(id) }
+        }
+        awaitedOutput.removeAll(keepingCapacity: true)
+    }
+
+    func finishTurn() {
+        for (id, afterOutput) in context.effects.closeClients where afterOutput { self[id]?.isLeaving = true }
+        for id in context.effects.clientOutput { self[id]?.isListedForOutput = false }
+    }
+
+    var leak: String? {
+        if !waitingForCapacity.isEmpty || !resumable.isEmpty { return "clients that wait to continue" }
+        return all.contains { !$0.isIdle || !$0.pendingDeliveries.isEmpty } ? "a client that is owed something" : nil
+    }
+}
+
+/// What became of a command.
+enum Dispatch {
+    /// It is answered, or in flight.
+    case taken
+    /// It must wait for earlier commands of its connection; nothing was done.
+    case mustWait
+    /// It must wait because the proposal queue is full.
+    case noCapacity
+    /// It must wait until the client has read its replies.
+    case mustRead
+    /// It goes into the log in fragments. Its bytes stay in the input until the last one is proposed.
+    case inFragments
+}

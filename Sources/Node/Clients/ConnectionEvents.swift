@@ -1,0 +1,132 @@
+import Base
+import RESP
+
+/// The life of a client connection: opening, the driver's reports on its output, half-close, idle timeout and closing.
+final class ConnectionEvents: NodeComponent {
+    /// Output capacity that is kept for a client's next replies.
+    private static let outputBytesKept: Int = 16 << 20
+    private static let idleCheckInterval: Nanoseconds = .milliseconds(1000)
+
+    private let context: NodeContext
+    private let clients: ClientTable
+    private let monitors: MonitorFeed
+    private let subscribers: Subscribers
+    private let blocked: BlockedClients
+    private let tracker: KeyTracker
+    private let authenticator: Authenticator
+    private let transactions: Transactions
+    private let writes: WriteSubmitter
+    private let reads: ReadServer
+    /// Connections whose client has closed its sending side, until their commands are answered.
+    private var halfClosed: [ConnectionID] = []
+    private var idleCheckedAt: Instant = Instant(nanoseconds: 0)
+
+    init(
+        _ context: NodeContext, _ clients: ClientTable, _ monitors: MonitorFeed, _ subscribers: Subscribers,
+        _ blocked: BlockedClients, _ tracker: KeyTracker, _ authenticator: Authenticator, _ transactions: Transactions,
+        _ writes: WriteSubmitter, _ reads: ReadServer
+    ) {
+        self.context = context
+        self.clients = clients
+        self.monitors = monitors
+        self.subscribers = subscribers
+        self.blocked = blocked
+        self.tracker = tracker
+        self.authenticator = authenticator
+        self.transactions = transactions
+        self.writes = writes
+        self.reads = reads
+    }
+
+    func opened(_ id: ConnectionID, address: String, localAddress: String) {
+        context.statistics.connectionsReceived += 1
+        let connection = ClientConnection(
+            id: id, address: address, localAddress: localAddress, openedAt: context.now.instant,
+            parser: RequestParser(limits: context.configuration.requestLimits))
+        clients.add(connection)
+        authenticator.logOut(connection)
+        if clients.count > context.configuration.clientsMax {
+            context.statistics.connectionsRejected += 1
+            connection.writer.error("ERR max number of clients reached")
+            clients.closeAfterReply(connection)
+        }
+    }
+
+    func closed(_ id: ConnectionID) {
+        guard let connection = clients.remove(id) else { return }
+        monitors.remove(connection)
+        tracker.stop(connection)
+        blocked.unblock(connection)
+        // Whatever was sent belongs to the client, even if it closed at once.
+        if connection.output.isEmpty { blocked.confirmSent(connection) }
+        transactions.drop(connection)
+        // A command that is going into the log in fragments is executed first.
+        if !writes.isSendingLargeCommand(of: connection) { subscribers.reportClosed(connection) }
+    }
+
+    func inputEnded(_ id: ConnectionID) {
+        halfClosed.append(id)
+        guard let connection = clients[id] else { return }
+        connection.hasInputEnded = true
+        if connection.isBlocked { blocked.closeHalfClosed(connection) }
+    }
+
+    /// The client has closed in an orderly way. A message that was still in flight counts as not received.
+    func acknowledged(_ id: ConnectionID, except unacknowledged: Int) {
+        guard let connection = clients.open(id.rawValue) else { return }
+        subscribers.noteOrderlyClose(connection, received: connection.output.passed - unacknowledged)
+    }
+
+    /// The client was gone before its last replies arrived. Their elements are requeued when the connection is closed.
+    func outputLost(_ id: ConnectionID) { clients[id]?.pendingDeliveries.removeAll() }
+
+    /// The output that the node waited for has been sent: a pending delivery, or all of it.
+    func outputLeft(_ id: ConnectionID) {
+        guard let connection = clients.open(id.rawValue) else { return }
+        blocked.confirmSent(connection)
+        // There is more to wait for, or replies are held and the driver has not seen them.
+        if !connection.output.isEmpty { return clients.awaitOutput(of: id) }
+        if connection.awaitsReader {
+            clients.resume(id)
+            context.isTurnWanted = true
+        }
+        if !connection.isSlowReader { return }
+        clients.markCaughtUp(connection)
+        reads.servePostponed(connection)
+        clients.regulateReading(connection)
+        if connection.output.isEmpty && connection.output.capacity > ConnectionEvents.outputBytesKept {
+            connection.output.removeAll()
+        }
+    }
+
+    func afterProposing() {
+        if context.configuration.timeoutSeconds > 0 { closeIdleClients() }
+        if halfClosed.isEmpty { return }
+        // An incomplete last command is dropped.
+        halfClosed.removeAll { id in
+            guard let connection = clients.open(id.rawValue) else { return true }
+            if !connection.isIdle || connection.isStalled { return false }
+            clients.close(connection, .afterOutput)
+            return true
+        }
+    }
+
+    var activeDeadline: Instant {
+        context.configuration.timeoutSeconds > 0 && clients.count > 0
+            ? idleCheckedAt + ConnectionEvents.idleCheckInterval : .never
+    }
+
+    /// Applies the `timeout` parameter.
+    private func closeIdleClients() {
+        let (now, seconds) = (context.now.instant, context.configuration.timeoutSeconds)
+        guard now - idleCheckedAt >= ConnectionEvents.idleCheckInterval else { return }
+        idleCheckedAt = now
+        for connection in clients.ordered
+        where !connection.isClosing && connection.isIdle && !connection.isMonitor && !subscribers.isSubscribed(connection)
+            && now - connection.lastCommandAt > .milliseconds(UInt64(seconds) * 1000)
+        {
+            context.log(.debug, "closed client \(connection.address): silent for longer than \(seconds) s")
+            clients.closeAfterReply(connection)
+        }
+    }
+}

@@ -1,0 +1,86 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Passes on what a command produced for clients other than its own (`Deliveries`).
+final class DeliveryRouter {
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let subscribers: Subscribers
+    private let blocked: BlockedClients
+    private let tracker: KeyTracker
+    private let denials: DenialRecorder
+    private let authenticator: Authenticator
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
+        _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker, _ denials: DenialRecorder,
+        _ authenticator: Authenticator
+    ) {
+        self.context = context
+        self.replica = replica
+        self.clients = clients
+        self.recorder = recorder
+        self.subscribers = subscribers
+        self.blocked = blocked
+        self.tracker = tracker
+        self.denials = denials
+        self.authenticator = authenticator
+    }
+
+    /// Invalidations come last, so that a client gets a value before it is told that the value is stale.
+    ///
+    /// - Parameter item: the item that produced the deliveries, if one did.
+    func deliver(after item: StateMachine.Item? = nil) {
+        // A suspended item delivers when it has finished.
+        if replica.machine.isSuspended { return }
+        let deliveries: Deliveries = replica.machine.execution.deliveries
+        let isOwn: Bool = item.map { $0.owner == context.id && $0.incarnation == context.incarnation } ?? false
+        func bytes(_ range: Range<Int>) -> ByteView { deliveries.bytes.view.slice(range.lowerBound, range.count) }
+        var hasChanges: Bool = tracker.hasPendingReads
+        for delivery in deliveries.list {
+            switch delivery {
+            case .reply(let number, let range, let delivery): blocked.answer(number, bytes(range), delivery: delivery)
+            case .claimed(let number, let isGranted): blocked.claimAnswered(number, isGranted: isGranted)
+            case .changedKey, .changedAll: hasChanges = true
+            case .accessChanged:
+                authenticator.followUsers()
+                for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
+            case .denied(let place): denials.noteDeniedByStateMachine(at: place)
+            case .log(let level, let range):
+                context.log(level < 2 ? .debug : level == 2 ? .notice : .warning, "a script says: \(bytes(range).text)")
+            case .called(let command, let database, let hasFailed, let range):
+                // Commands of an earlier incarnation count for no client.
+                if item != nil && !isOwn { continue }
+                recorder.noteScriptCall(
+                    command._withUnsafeGuaranteedRef { $0.index }, database: database, hasFailed: hasFailed, bytes(range))
+            case .message(let range, let receivers):
+                let message: ByteView = bytes(range)
+                for index in receivers { subscribers.push(message, to: deliveries.connections[index]) }
+            }
+        }
+        if hasChanges { tracker.invalidateChanges(in: deliveries, by: isOwn ? item?.connection ?? 0 : 0) }
+        deliveries.removeAll()
+    }
+
+    /// A state file has skipped messages that were never applied here. Subscribers get them from the history, or are disconnected.
+    ///
+    /// - Parameter sequence: how far this node had applied.
+    func sendMissedMessages(after sequence: UInt64) {
+        let all: [ClientConnection] = subscribers.all
+        if all.isEmpty { return }
+        if replica.machine.keepsMessages {
+            for connection in all {
+                replica.machine.sendMissed(to: context.reference(to: connection), after: sequence)
+                deliver()
+            }
+            return context.log(.notice, "sent \(all.count) clients that listen what was published while this node was behind")
+        }
+        for connection in all { clients.close(connection, .afterOutput) }
+        context.log(
+            .warning, "closed \(all.count) clients that listen to channels: messages were published while this node was behind")
+    }
+}

@@ -1,0 +1,275 @@
+import Base
+import Database
+import RESP
+
+/// Parses clients' input, and authorizes, classifies and routes each command.
+///
+/// *Writes* go through the log and are answered when applied, *reads* wait for a read index, and *local* commands are answered at once. Replies
+/// must leave in the order of the commands, and a read must see its connection's earlier writes. So:
+///
+/// - a write may follow earlier writes (the log keeps their order);
+/// - a read may follow earlier reads (they are served in order);
+/// - a read after an unanswered write goes through the log too;
+/// - a write after reads of the same turn moves those reads into the log, ahead of itself;
+/// - everything else waits until the connection is idle. The connection is *stalled*, and its input is kept.
+final class Dispatcher {
+    private let context: NodeContext
+    private let replica: Replica
+    private let scripts: ScriptSupervisor
+    private let clients: ClientTable
+    private let monitors: MonitorFeed
+    private let recorder: CommandRecorder
+    private let pause: ClientPause
+    private let subscribers: Subscribers
+    private let volatileChannels: VolatileChannels
+    private let authenticator: Authenticator
+    private let admission: CommandAdmission
+    private let busyScript: BusyScriptCommands
+    private let httpFilter: HTTPRequestFilter
+    private let transactions: Transactions
+    private let writes: WriteSubmitter
+    private let reads: ReadServer
+    private let local: LocalCommands
+    /// The command that is being dispatched.
+    private let arguments: Arguments = Arguments()
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable, _ monitors: MonitorFeed,
+        _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
+        _ authenticator: Authenticator, _ admission: CommandAdmission, _ busyScript: BusyScriptCommands,
+        _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
+        _ local: LocalCommands
+    ) {
+        self.context = context
+        self.replica = replica
+        self.scripts = scripts
+        self.clients = clients
+        self.monitors = monitors
+        self.recorder = recorder
+        self.pause = pause
+        self.subscribers = subscribers
+        self.volatileChannels = volatileChannels
+        self.authenticator = authenticator
+        self.admission = admission
+        self.busyScript = busyScript
+        self.httpFilter = httpFilter
+        self.transactions = transactions
+        self.writes = writes
+        self.reads = reads
+        self.local = local
+    }
+
+    func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
+        guard let connection = clients[id], !connection.isClosing else { return }
+        connection.bytesIn += UInt64(bytes.count)
+        context.statistics.bytesIn += UInt64(bytes.count)
+        if connection.bytesIn == UInt64(bytes.count) && httpFilter.closes(connection, forFirstBytes: bytes) { return }
+        if connection.isStalled || clients.takesNoCommands {
+            connection.input.append(bytes)
+        } else if connection.input.isEmpty {
+            let consumed: Int = takeCommands(connection, bytes)
+            if !connection.isClosing { connection.input.append(bytes.dropFirst(consumed)) }
+        } else {
+            connection.input.append(bytes)
+            takeBufferedCommands(connection)
+        }
+        clients.regulateReading(connection)
+    }
+
+    /// Continues the stalled connections whose wait is over.
+    func resumeClients() {
+        if !clients.hasResumable || context.lifecycle.isStopping { return }
+        for id in clients.takeResumable() {
+            guard let connection = clients[id], connection.isStalled, !connection.isClosing,
+                !writes.isSendingLargeCommand(of: connection)
+            else { continue }
+            connection.isStalled = false
+            connection.awaitsReader = false
+            connection.expectedBytes = 0
+            takeBufferedCommands(connection)
+            clients.regulateReading(connection)
+        }
+    }
+
+    private func takeBufferedCommands(_ connection: ClientConnection) {
+        let consumed: Int = takeCommands(connection, connection.input.view)
+        if connection.isClosing { return connection.input.removeAll(keeping: 16) }
+        connection.input.consume(consumed)
+        if connection.input.isEmpty { connection.input.removeAll(keeping: 1024) }
+    }
+
+    /// Takes commands from the front of `input` until one must wait or is incomplete; returns the number of bytes taken.
+    private func takeCommands(_ connection: ClientConnection, _ input: ByteView) -> Int {
+        var offset: Int = 0
+        while offset < input.count && !connection.isClosing {
+            switch connection.parser.next(in: input.dropFirst(offset), arguments: arguments) {
+            case .command(let consumed):
+                let outcome: Dispatch =
+                    consumed > context.options.limits.commandBytesMax
+                    ? refuseOversized(connection, consumed) : dispatch(connection, rest: input.count - offset)
+                switch outcome {
+                case .taken:
+                    offset += consumed
+                    continue
+                case .mustWait: break
+                case .noCapacity: clients.waitForCapacity(connection.id)
+                case .mustRead: connection.awaitsReader = true
+                case .inFragments: writes.setLargeCommandLength(consumed)
+                }
+                connection.isStalled = true
+                return offset
+            case .empty(let consumed): offset += consumed
+            case .incomplete: return offset
+            case .failure(let error):
+                if !connection.isIdle || authenticator.retriesParsing(connection, after: error, rest: input.count - offset) {
+                    connection.isStalled = true
+                    return offset
+                }
+                clients.replyError(connection, error.text)
+                clients.closeAfterReply(connection)
+            }
+        }
+        return offset
+    }
+
+    /// Dispatches the command in `arguments`, which begins `rest` bytes before the end of the input.
+    private func dispatch(_ connection: ClientConnection, rest: Int) -> Dispatch {
+        if !connection.prepareForNextCommand() { return .mustWait }
+        let resolution: CommandResolution = replica.table.resolve(arguments)
+        guard case .command(let command) = resolution else { return dispatchMalformed(resolution, connection, rest: rest) }
+        if connection.login.isGuarded || context.traits.mayHoldSecrets(command.index),
+            let outcome = admit(resolution, connection, rest: rest)
+        {
+            return outcome
+        }
+        if scripts.runningSince != nil, let outcome = busyScript.take(command, arguments, from: connection) { return outcome }
+        if connection.isSlowReader && mustWaitForReader(connection, resolution) { return .mustRead }
+        // RESET makes the state machine forget the client, and with it the deliveries that the client has not received yet.
+        if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustRead }
+        if let transaction = connection.transaction {
+            if isReplyQueueFull(connection) { return .mustWait }
+            return transactions.take(resolution, arguments, in: transaction, of: connection) ?? runLocal(command, connection)
+        }
+        if connection.maySubscribe, let outcome = refuseWhileSubscribed(command, connection) { return outcome }
+        if pause.holds(command, arguments) { return pause.wait(connection) }
+        if command.runsScript, let outcome = reads.takeScript(command, arguments, from: connection) { return outcome }
+        switch command.scope(of: arguments) {
+        case .write:
+            if command.flags.contains(.pubsub), let outcome = volatileChannels.take(command, arguments, from: connection) {
+                return outcome
+            }
+            return writes.take(command, arguments, from: connection)
+        case .read: return reads.take(command, arguments, from: connection)
+        case .local:
+            if context.traits.local(command) == .multi { return transactions.begin(command, arguments, from: connection) }
+            return connection.isIdle ? runLocal(command, connection) : .mustWait
+        }
+    }
+
+    /// Nil if the command may proceed.
+    private func admit(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch? {
+        if connection.isSlowReader {
+            // A client that has not authenticated gets no buffers to fill.
+            if !authenticator.isOrWouldBeAccepted(connection) {
+                clients.close(connection, .atOnce)
+                return .taken
+            }
+            if mustWaitForReader(connection, resolution) { return .mustRead }
+        }
+        switch resolution {
+        case .command(let command): return admission.admit(command, arguments, from: connection, rest: rest)
+        case .unknownSubcommand(let container) where container.definition.hidesSubcommands:
+            return admission.admit(container, arguments, from: connection, rest: rest)
+        default: return nil
+        }
+    }
+
+    /// Whether a slow reader's command waits until it has read its replies.
+    private func mustWaitForReader(_ connection: ClientConnection, _ resolution: CommandResolution) -> Bool {
+        if connection.output.count > context.options.limits.clientOutputBytesMax { return true }
+        guard case .command(let command) = resolution, command.scope(of: arguments) == .write else { return true }
+        return command.repliesWithStoredData(arguments)
+    }
+
+    private func isReplyQueueFull(_ connection: ClientConnection) -> Bool {
+        connection.owedReplies?.bytes.count ?? 0 > context.options.limits.clientAheadBytesMax
+    }
+
+    private func runLocal(_ command: Command, _ connection: ClientConnection) -> Dispatch {
+        connection.beginReply()
+        connection.lastCommandAt = context.now.instant
+        connection.lastCommandName = command.fullName
+        recorder.noteBypassedLog()
+        let (errors, start) = (context.statistics.errorReplies, connection.output.count)
+        local.run(command, arguments, for: connection)
+        // Counted and shown afterwards: CONFIG RESETSTAT counts itself, and RESET is not shown to the monitor that it ends.
+        recorder.count(command)
+        if monitors.isActive { monitors.show(command, arguments, from: connection) }
+        if let tracking = connection.tracking, command.containerKind != .client { tracking.noteCommand() }
+        if context.statistics.errorReplies > errors || clients.countIfError(connection, from: start) {
+            recorder.noteFailed(command.index)
+        }
+        if connection.owesLocalReply {
+            recorder.deferReply(command.index, arguments, connection)
+        } else {
+            recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
+        }
+        clients.didReply(connection)
+        return .taken
+    }
+
+    // MARK: errors
+
+    /// An unknown command or subcommand, or a wrong number of arguments.
+    private func dispatchMalformed(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch {
+        if connection.login.isGuarded, let outcome = admit(resolution, connection, rest: rest) { return outcome }
+        if connection.isSlowReader { return .mustRead }
+        if connection.transaction != nil && isReplyQueueFull(connection) { return .mustWait }
+        if case .unknownCommand = resolution, httpFilter.closes(connection, forCommand: arguments[0]) { return .taken }
+        if let transaction = connection.transaction {
+            return transactions.take(resolution, arguments, in: transaction, of: connection) ?? .taken
+        }
+        if !connection.isIdle { return .mustWait }
+        connection.lastCommandAt = context.now.instant
+        connection.beginReply()
+        if case .wrongArgumentCount(let command) = resolution {
+            recorder.noteRejected(command)
+            if context.traits.local(command) == .exec { transactions.unwatch(connection) }
+        }
+        // A refused command uses up CLIENT CACHING NO. After CACHING YES, tracking one key too many does no harm.
+        if let tracking = connection.tracking, tracking.options.contains(.optOut) { tracking.caching = .none }
+        let start: Int = connection.output.count
+        replica.table.replyError(resolution, arguments, connection.writer)
+        clients.countIfError(connection, from: start)
+        clients.didReply(connection)
+        return .taken
+    }
+
+    private func refuseOversized(_ connection: ClientConnection, _ bytes: Int) -> Dispatch {
+        let limit: Int = context.options.limits.commandBytesMax
+        return clients.refuseInOrder(
+            connection, "ERR the command has \(bytes) bytes, over the limit of \(limit); it was not executed")
+    }
+
+    /// A RESP2 subscriber may send only a few commands. Nil if this one may proceed.
+    private func refuseWhileSubscribed(_ command: Command, _ connection: ClientConnection) -> Dispatch? {
+        guard connection.version == .two, !command.changesSubscriptions else { return nil }
+        // Its subscriptions are known only when it is idle.
+        if !connection.isIdle { return .mustWait }
+        if !subscribers.isSubscribed(connection) {
+            connection.maySubscribe = false
+            return nil
+        }
+        let local: LocalCommand? = context.traits.local(command)
+        if local == .ping || local == .quit || local == .reset { return nil }
+        connection.lastCommandAt = context.now.instant
+        recorder.noteRejected(command)
+        if local == .exec { transactions.unwatch(connection) }
+        let prefix: String = local == .exec ? "EXECABORT Transaction discarded because of:" : "ERR"
+        clients.replyError(
+            connection,
+            "\(prefix) Can't execute '\(command.fullName)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+        )
+        return .taken
+    }
+}

@@ -1,0 +1,36 @@
+/// Disconnects the clients that a node can neither answer nor refuse once it has been out of service for `noLeaderGrace`.
+///
+/// A write that was taken before the outage may be in an unreachable log, and is proposed again when a majority is back. An error would claim
+/// that it was not executed, so its connection is closed instead.
+final class OutageDisconnects: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let subscribers: Subscribers
+    /// `Replica.roundsWithLeader` at the last disconnect, so that there is one per period without a leader.
+    private var disconnectedAt: UInt64?
+
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ subscribers: Subscribers) {
+        self.context = context
+        self.replica = replica
+        self.clients = clients
+        self.subscribers = subscribers
+    }
+
+    func afterProposing() {
+        if disconnectedAt == replica.roundsWithLeader || !replica.isRefusingCommands { return }
+        disconnectedAt = replica.roundsWithLeader
+        let waiting: [ClientConnection] = clients.ordered.filter {
+            ($0.proposalsInFlight > 0 || $0.waiting == .scriptEnd) && !$0.isClosing
+        }
+        if !waiting.isEmpty {
+            context.log(
+                .warning,
+                "closed \(waiting.count) connections of clients whose commands have no outcome yet: no leader is known, and they may still be carried out"
+            )
+        }
+        context.statistics.clientsClosedForUnknown += UInt64(waiting.count)
+        for connection in waiting { clients.close(connection, .afterOutput) }
+        subscribers.disconnectAll()
+    }
+}

@@ -1,0 +1,375 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Takes reads into the read index queue, and executes them when they are confirmed.
+///
+/// A confirmed read is *postponed* while its client is a slow reader, or while an earlier script of the same connection is unanswered. Read-only
+/// scripts come this way too (docs/internals/scripting.md). They were classified by a state that may have been stale, so their route is decided
+/// again at the read index.
+final class ReadServer: NodeComponent {
+    /// A read-only script that continues in a later turn.
+    struct SuspendedRead {
+        let connection: ClientConnection
+        let command: Command
+        let words: [[UInt8]]
+        let database: Int
+        let since: Instant
+        let wall: WallTime
+    }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let queue: ReadIndexQueue
+    private let scripts: ScriptSupervisor
+    private let space: DiskSpace
+    private let snapshots: SnapshotCoordinator
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let tracker: KeyTracker
+    private let deliveries: DeliveryRouter
+    private let writes: WriteSubmitter
+    private let local: LocalCommands
+    private(set) var suspended: SuspendedRead?
+    /// Connections whose postponed reads are looked at again in the next turn without a suspended script.
+    private var awaitingScript: Set<ConnectionID> = []
+    /// The read that is being served.
+    private let arguments: Arguments = Arguments()
+    /// For the simulator, while it is not nil: when each batch was taken, and the index that it was served at.
+    var served: [(since: Instant, from: LogIndex)]?
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor,
+        _ space: DiskSpace, _ snapshots: SnapshotCoordinator, _ clients: ClientTable, _ recorder: CommandRecorder,
+        _ tracker: KeyTracker, _ deliveries: DeliveryRouter, _ writes: WriteSubmitter, _ local: LocalCommands
+    ) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.queue = queue
+        self.scripts = scripts
+        self.space = space
+        self.snapshots = snapshots
+        self.clients = clients
+        self.recorder = recorder
+        self.tracker = tracker
+        self.deliveries = deliveries
+        self.writes = writes
+        self.local = local
+    }
+
+    // MARK: taking
+
+    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
+        if connection.proposalsInFlight > 0 && !isPlanted("overtakeWrites") {
+            // It must see the connection's unanswered writes, so it follows them through the log.
+            meets("readBehindWrites")
+            return writes.take(command, arguments, from: connection)
+        }
+        if connection.skipsNextReply {
+            if !connection.isIdle { return .mustWait }
+            connection.skipsNextReply = false
+            return .taken
+        }
+        if replica.isRefusingCommands { return clients.refuseInOrder(connection, replica.refusal) }
+        if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
+        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteBypassedLog()
+        check(connection.login.isAccepted, "only an authenticated client reads")
+        queue.open().append(arguments, connection: connection.id, database: connection.database)
+        connection.readsInFlight += 1
+        return .taken
+    }
+
+    /// Takes a script that only reads, or that this node does not know yet. Nil if the script goes into the log.
+    func takeScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        // It may need the log later, as one whole item. And a read whose reply is skipped would not be executed.
+        guard
+            command.scope == .read
+                || !replica.machine.scriptMayWrite(command, arguments) && !connection.skipsNextReply
+                    && arguments.byteCount <= context.options.limits.wholeBytesMax
+        else { return nil }
+        // Unlike other reads it does not follow writes through the log, where it could not call the node's own commands.
+        if connection.proposalsInFlight > 0 { return .mustWait }
+        defer { connection.scriptBatch = queue.openBatch?.number ?? 0 }
+        return take(command, arguments, from: connection)
+    }
+
+    // MARK: serving
+
+    /// Serves the reads of a confirmed batch until one is suspended.
+    func serve(_ batch: ReadQueue.Batch) {
+        let machine: StateMachine = replica.machine
+        proposer.noteContact(batch.since)
+        served?.append((batch.since, machine.appliedIndex))
+        while batch.served < batch.reads.count && !machine.isSuspended {
+            if batch.served % StateMachine.warmedKeysMax == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
+            let read: ReadQueue.Read = batch.reads[batch.served]
+            batch.served += 1
+            guard let connection = clients[read.connection] else { continue }
+            batch.decode(read, into: arguments)
+            if connection.isSlowReader || connection.postponed != nil {
+                postpone(connection, database: read.database, of: batch)
+            } else {
+                execute(for: connection, database: read.database, of: batch, machine)
+            }
+        }
+    }
+
+    private func prefetchKeys(of batch: ReadQueue.Batch, _ machine: StateMachine) {
+        var (reader, reads) = (ByteReader(batch.bytes.view), batch.reads[batch.served...].makeIterator())
+        machine.warmKeys {
+            guard let read = reads.next() else { return nil }
+            reader.offset = read.offset
+            guard read.argumentCount > 1, let name = reader.variable(), reader.bytes(Int(name)) != nil,
+                let length = reader.variable(), let key = reader.bytes(Int(length))
+            else { return (read.database, .empty) }
+            return (read.database, key)
+        }
+    }
+
+    /// Executes the read in `arguments`.
+    private func execute(for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine) {
+        guard case .command(let command) = replica.table.resolve(arguments) else {
+            unreachable("a read that was taken is a command")
+        }
+        check(replica.resync == nil, "a state that is being replaced is not read")
+        if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
+        context.statistics.reads += 1
+        let start: Int = connection.output.count
+        if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
+        machine.execution.notesUse = !connection.isNoTouch
+        clients.limitReply(connection)
+        machine.read(
+            command, arguments: arguments, database: database, readTime: isPlanted("ownClock") ? context.now.wall : batch.wall,
+            random: context.random.next(), reply: connection.writer, user: connection.login.user,
+            connection: connection.id.rawValue)
+        machine.execution.notesUse = true
+        if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
+        finish(connection, command, database: database, since: batch.since, from: start, machine)
+    }
+
+    /// The read in `arguments` is executed, and its reply is in the output from `start` on.
+    private func finish(
+        _ connection: ClientConnection, _ command: Command, database: Int, since: Instant, from start: Int,
+        _ machine: StateMachine
+    ) {
+        clients.endReplyLimit(connection, from: start, wasExecuted: false)
+        if connection.tracking != nil { tracker.noteFinished(command, arguments, by: connection) }
+        if !machine.execution.events.isEmpty { proposeMisses(database: database) }
+        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        connection.noteReply(bytes: connection.output.count - start)
+        if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
+        recorder.noteAnswered(command.index, arguments, connection, taken: since)
+        clients.didReply(connection)
+        connection.readsInFlight -= 1
+        clients.resumeIfIdle(connection)
+    }
+
+    /// Key-miss events (`notify-keyspace-events m`) need the log: the read is not in it, and subscribers may be on any node.
+    private func proposeMisses(database: Int) {
+        let (events, bytesMax) = (replica.machine.execution.events, context.options.limits.pieceBytesMax)
+        let bytes = ByteBuffer(capacity: 64)
+        var ends: [Int] = []
+        events.forEachKey { key in
+            // No item can hold such a key whole, so no client can be subscribed to its channel.
+            if key.count > bytesMax { return }
+            if bytes.isEmpty {
+                bytes.append(byte: Notice.keysMissed.rawValue)
+                bytes.append(byte: UInt8(database))
+                ends = [1, 2]
+            }
+            bytes.append(key)
+            ends.append(bytes.count)
+            if bytes.count > bytesMax { proposer.propose(bytes, argumentEnds: ends) }
+        }
+        if !bytes.isEmpty { proposer.propose(bytes, argumentEnds: ends) }
+        events.removeAll()
+    }
+
+    // MARK: refusing
+
+    /// Refuses the rest of a batch, keeping each connection's replies in order.
+    func refuse(_ batch: ReadQueue.Batch, _ error: String) {
+        for read in batch.reads[batch.served...] {
+            guard let connection = clients[read.connection] else { continue }
+            if connection.postponed == nil && !owesScriptReply(connection) {
+                refuseNext(connection, error)
+                continue
+            }
+            let waiting: ReadQueue.Batch = holdReads(of: connection)
+            if let index = batch.index, index <= replica.machine.appliedIndex {
+                // It is confirmed, and only waits for its own connection.
+                batch.decode(read, into: arguments)
+                postpone(connection, database: read.database, of: batch)
+            } else {
+                waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, offset: 0, argumentCount: 0))
+                waiting.refusal = error
+            }
+        }
+    }
+
+    private func refuseNext(_ connection: ClientConnection, _ error: String) {
+        clients.replyError(connection, error)
+        connection.hasOfferedScript = false
+        connection.readsInFlight -= 1
+        clients.resumeIfIdle(connection)
+    }
+
+    // MARK: postponed reads
+
+    private func postpone(_ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch) {
+        let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch()
+        if waiting.reads.isEmpty { waiting.since = batch.since }
+        waiting.append(arguments, connection: connection.id, database: database)
+        waiting.wall = batch.wall
+        connection.postponed = waiting
+    }
+
+    /// Serves postponed reads until the client is a slow reader again.
+    func servePostponed(_ connection: ClientConnection) {
+        guard let waiting = connection.postponed else { return }
+        while waiting.served < waiting.reads.count && !connection.isSlowReader {
+            let read: ReadQueue.Read = waiting.reads[waiting.served]
+            let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
+            if owesScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
+            waiting.served += 1
+            if isRefused {
+                refuseNext(connection, read.isRefused ? waiting.refusal : scripts.refusalOfReads)
+                continue
+            }
+            waiting.decode(read, into: arguments)
+            execute(for: connection, database: read.database, of: waiting, replica.machine)
+        }
+        if waiting.served < waiting.reads.count { return }
+        // Later reads stay after a script that went into the log.
+        if connection.proposalsInFlight > 0 && connection.readsInFlight > 0 { return awaitScript(connection) }
+        connection.postponed = nil
+    }
+
+    func prepareTurn() {
+        if awaitingScript.isEmpty || replica.holdsBackReads && !scripts.refusesWaitingReads { return }
+        let waiting: [ConnectionID] = awaitingScript.ordered()
+        awaitingScript.removeAll()
+        for id in waiting { if let connection = clients[id] { servePostponed(connection) } }
+    }
+
+    var leak: String? { awaitingScript.isEmpty ? nil : "clients that wait for a script" }
+
+    private func awaitScript(_ connection: ClientConnection) { awaitingScript.insert(connection.id) }
+
+    /// Whether a script that the connection sent before its waiting reads is unanswered.
+    private func owesScriptReply(_ connection: ClientConnection) -> Bool {
+        connection.proposalsInFlight > 0 || suspended?.connection === connection
+    }
+
+    /// Postpones the connection's reads from here on, until its script is answered.
+    @discardableResult private func holdReads(of connection: ClientConnection) -> ReadQueue.Batch {
+        awaitScript(connection)
+        if let waiting = connection.postponed { return waiting }
+        let waiting = ReadQueue.Batch()
+        waiting.since = context.now.instant
+        connection.postponed = waiting
+        return waiting
+    }
+
+    /// Makes the read in `arguments` the connection's next one again.
+    private func putBack(_ connection: ClientConnection, database: Int, since: Instant, wall: WallTime) {
+        let waiting: ReadQueue.Batch = holdReads(of: connection)
+        (waiting.since, waiting.wall) = (since, max(waiting.wall, wall))
+        waiting.append(arguments, connection: connection.id, database: database)
+        let read: ReadQueue.Read = waiting.reads.removeLast()
+        waiting.reads.insert(read, at: waiting.served)
+    }
+
+    // MARK: scripts
+
+    /// Returns whether the script in `arguments` is to run now. If not, it has been refused or sent through the log.
+    private func prepareScript(_ command: Command, _ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch)
+        -> Bool
+    {
+        let machine: StateMachine = replica.machine
+        let mayOffer: Bool = !connection.hasOfferedScript && !replica.isRefusingCommands && space.refused == .nothing
+        connection.hasOfferedScript = false
+        switch machine.route(command, arguments) {
+        case .readWhenKept where mayOffer:
+            let notice = Arguments()
+            notice.replace(with: [[Notice.scriptOffered.rawValue], arguments[1].array])
+            writes.propose(.notice, notice, for: connection, database: 0)
+            connection.hasOfferedScript = true
+            if batch === connection.postponed {
+                batch.served -= 1
+            } else {
+                putBack(connection, database: database, since: batch.since, wall: batch.wall)
+            }
+        case .read, .readWhenKept:
+            local.serveScripts(of: machine, localAddress: connection.localAddress)
+            return true
+        case .log where replica.isRefusingCommands: refuseNext(connection, replica.refusal)
+        case .log where space.refused == .all || space.refused == .growing && machine.scriptMayGrow(command, arguments):
+            refuseNext(connection, space.error)
+        case .log:
+            writes.propose(.command, arguments, for: connection, database: database)
+            connection.readsInFlight -= 1
+            holdReads(of: connection)
+        }
+        return false
+    }
+
+    private func suspend(_ connection: ClientConnection, _ command: Command, database: Int, of batch: ReadQueue.Batch) {
+        connection.output.suspendLimit()
+        suspended = SuspendedRead(
+            connection: connection, command: command, words: arguments.copies, database: database, since: batch.since,
+            wall: batch.wall)
+        context.isTurnWanted = true
+    }
+
+    /// Runs the suspended script, if there is one, for another slice.
+    func resumeScript() {
+        guard let read = suspended else { return }
+        let machine: StateMachine = replica.machine
+        var start: Int = 0
+        machine.execution.notesUse = !read.connection.isNoTouch
+        machine.goOnReading {
+            start = read.connection.output.count
+            clients.limitReply(read.connection)
+        }
+        machine.execution.notesUse = true
+        if !machine.isSuspended { finishScript(read, from: start) }
+    }
+
+    func killScript() {
+        guard let read = suspended else { unreachable("a running script is in the log, or is a read") }
+        var start: Int = 0
+        replica.machine.endReading { start = read.connection.output.count }
+        finishScript(read, from: start)
+    }
+
+    private func finishScript(_ read: SuspendedRead, from start: Int) {
+        let machine: StateMachine = replica.machine
+        suspended = nil
+        if clients[read.connection.id] === read.connection {
+            arguments.replace(with: read.words)
+            finish(read.connection, read.command, database: read.database, since: read.since, from: start, machine)
+        } else {
+            machine.execution.events.removeAll()
+            machine.execution.deliveries.removeAll()
+        }
+        snapshots.recordDeferredParts()
+    }
+
+    /// The state machine is being replaced. The script will run again on the new one.
+    func restartScript() {
+        guard let read = suspended.take() else { return }
+        arguments.replace(with: read.words)
+        putBack(read.connection, database: read.database, since: read.since, wall: read.wall)
+        context.isTurnWanted = true
+    }
+}
+
+extension Arguments {
+    /// The arguments as values that outlive their buffer.
+    var copies: [[UInt8]] { (0..<count).map { self[$0].array } }
+}

@@ -1,0 +1,213 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// This node's pub/sub clients (docs/internals/pubsub.md). The state machine has the subscriptions; this writes the messages to the
+/// connections, and reports how far named subscribers have got so that they can resume on any node.
+final class Subscribers: NodeComponent {
+    private static let reportInterval: Nanoseconds = .milliseconds(250)
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let clients: ClientTable
+    private let gate: ReplyGate
+    /// The sequence number (`StateMachine.changes`) over time, and before this turn's entries.
+    private var marks: ChangeMarks
+    private var sequenceBeforeTurn: UInt64
+    /// The sequence number of the last message for a named subscriber, and the one that was last reported as received.
+    private var pushedThrough: UInt64 = 0
+    private var reportedThrough: UInt64 = 0
+    private var reportedAt: Instant = Instant(nanoseconds: 0)
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ gate: ReplyGate) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.clients = clients
+        self.gate = gate
+        marks = ChangeMarks(context.now.instant, changes: replica.machine.changes)
+        sequenceBeforeTurn = replica.machine.changes
+    }
+
+    func willApplyEntries() { sequenceBeforeTurn = replica.machine.changes }
+    func didApplyEntries() { marks.note(context.now.instant, changes: replica.machine.changes) }
+
+    // MARK: subscriptions
+
+    /// Commands of the client that are still in flight may change this.
+    func isSubscribed(_ connection: ClientConnection) -> Bool { connection.maySubscribe && !counts(of: connection).isEmpty }
+
+    func counts(of connection: ClientConnection) -> ListeningCounts {
+        if !connection.maySubscribe || isMuted(connection) { return ListeningCounts() }
+        return replica.machine.listening(of: context.reference(to: connection))
+    }
+
+    var all: [ClientConnection] { clients.ordered.filter { !$0.isClosing && isSubscribed($0) } }
+
+    /// Call before a command is proposed or queued.
+    @inline(__always)
+    func noteCommand(_ command: Command, of connection: ClientConnection) {
+        if !command.changesSubscriptions { return }
+        connection.maySubscribe = true
+        connection.hasReplicatedState = true
+        registerName(of: connection)
+    }
+
+    /// Tells the state machine a subscriber's name, by which it can resume later.
+    func registerName(of connection: ClientConnection) {
+        if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.keepsMessages { return }
+        connection.registeredName = connection.name
+        if connection.receipts == nil { connection.receipts = MessageReceipts() }
+        let bytes = ByteBuffer(capacity: 64)
+        bytes.append(byte: Notice.listenerNamed.rawValue)
+        bytes.append(integer: connection.id.rawValue)
+        bytes.append(connection.name)
+        proposer.propose(bytes, argumentEnds: [1, 9, bytes.count])
+    }
+
+    /// RESET: the state machine forgets the connection. Messages that are applied before it does are not delivered.
+    func reset(_ connection: ClientConnection) {
+        if !connection.hasReplicatedState { return }
+        proposer.propose(.clientGone, connection.id.rawValue)
+        connection.hasReplicatedState = false
+        connection.registeredName = []
+        connection.mutedThrough = proposer.lastNumber
+    }
+
+    private func isMuted(_ connection: ClientConnection) -> Bool {
+        if connection.mutedThrough == 0 { return false }
+        guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation,
+            last.number >= connection.mutedThrough
+        else { return true }
+        connection.mutedThrough = 0
+        return false
+    }
+
+    // MARK: messages
+
+    /// Writes a message, given in RESP2 form, to a client.
+    func push(_ message: ByteView, to number: UInt64) {
+        guard let connection = clients.open(number), !isMuted(connection) else { return }
+        let start: Int = connection.output.count
+        if start == 0 || connection.leftThrough == nil { connection.leftThrough = sequenceBeforeTurn }
+        connection.output.append(message)
+        if !connection.registeredName.isEmpty {
+            pushedThrough = replica.machine.changes
+            connection.receipts?.note(
+                end: connection.output.passed + connection.output.count, turn: context.statistics.turns,
+                before: sequenceBeforeTurn,
+                through: deliveredThrough)
+        }
+        if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
+        clients.didReply(connection)
+        // While replies are held, it is not the client that is slow.
+        if connection.output.count > context.configuration.listenerLimits.lowest && !gate.isHolding {
+            enforceOutputLimit(connection)
+        } else if connection.slowSince != nil {
+            connection.slowSince = nil
+        }
+    }
+
+    /// The sequence number up to which messages are delivered. Those of a suspended script wait for its end.
+    private var deliveredThrough: UInt64 { replica.machine.isSuspended ? sequenceBeforeTurn : replica.machine.changes }
+
+    private func enforceOutputLimit(_ connection: ClientConnection) {
+        let (limits, bytes, now) = (context.configuration.listenerLimits, connection.output.count, context.now.instant)
+        let since: Instant = connection.slowSince ?? now
+        connection.slowSince = bytes > limits.soft ? since : nil
+        let reason: String
+        if limits.hard > 0 && bytes > limits.hard {
+            reason = "over the hard limit of \(limits.hard)"
+        } else if bytes > limits.soft && now - since > limits.softTime {
+            reason = "over the soft limit of \(limits.soft) for longer than \(limits.softTime.rawValue / 1_000_000_000) s"
+        } else {
+            return
+        }
+        context.log(
+            .warning,
+            "closed client \(connection.address): it does not read the messages that it listens to; \(bytes) bytes wait for it, \(reason) (client-output-buffer-limit pubsub)"
+        )
+        connection.hasLostOutput = true
+        clients.closeForOutputLimit(connection)
+    }
+
+    /// A node that is out of service gets no messages, and PING would not tell its subscribers so.
+    func disconnectAll() {
+        let subscribers: [ClientConnection] = all
+        if subscribers.isEmpty || isPlanted("partitionedSubscribersStay") { return }
+        context.log(
+            .warning, "closed \(subscribers.count) subscribers so that they can reconnect to another node: \(replica.refusal)")
+        for connection in subscribers { clients.close(connection, .afterOutput) }
+    }
+
+    // MARK: positions for resuming
+
+    /// Notes which messages a subscriber has received at an orderly close, so that the next one of its name does not get them again.
+    ///
+    /// - Parameter bytes: how much of the output the client has received, or is going to.
+    func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
+        guard let receipts = connection.receipts else { return }
+        connection.receivedThrough = receipts.position(received: bytes, delivered: deliveredThrough)
+    }
+
+    /// Makes the state machine forget a closed connection, and remember its position.
+    func reportClosed(_ closed: ClientConnection) {
+        if !closed.hasReplicatedState && !closed.isWatching { return }
+        // After a broken connection it is unknown what arrived: the client may have gone a little before this node noticed.
+        var position: UInt64 = closed.receivedThrough ?? marks.changes(.milliseconds(50), before: context.now.instant)
+        if !closed.output.isEmpty || closed.hasLostOutput {
+            let sent: UInt64? =
+                closed.hasLostOutput ? nil : closed.receipts?.position(received: closed.output.passed, delivered: position)
+            position = min(position, sent ?? closed.leftThrough ?? .max)
+        }
+        proposer.propose(.clientGone, closed.id.rawValue, position)
+    }
+
+    func beforeProposing() { reportProgress(atOnce: false) }
+
+    var activeDeadline: Instant {
+        pushedThrough > reportedThrough && !context.lifecycle.hasEndedIncarnation
+            ? reportedAt + Subscribers.reportInterval : .never
+    }
+
+    /// Reports up to where named subscribers have all messages. If this node crashes, no node can ask it.
+    @inline(__always)
+    func reportProgress(atOnce: Bool) {
+        if atOnce { reportedAt = Instant(nanoseconds: 0) }
+        if activeDeadline <= context.now.instant { proposeProgress() }
+    }
+
+    private func proposeProgress() {
+        reportedAt = context.now.instant
+        var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
+        for connection in clients.all where !connection.registeredName.isEmpty && !connection.output.isEmpty {
+            if let left = connection.leftThrough { position = min(position, left) }
+        }
+        if position <= reportedThrough { return }
+        reportedThrough = position
+        proposer.propose(.listenersReached, position)
+    }
+
+    /// If the peer has crashed, its subscribers will reconnect to the other nodes at once and need a position to resume from.
+    func noteLinkLost(to peer: NodeID, heardAt: Instant) {
+        guard !context.lifecycle.isStopping, replica.machine.hasListeners(peer),
+            let incarnation = replica.machine.lastApplied(of: peer)?.incarnation
+        else { return }
+        proposer.propose(
+            .nodeUnheard, UInt64(peer.rawValue), incarnation.rawValue, marks.changes(.milliseconds(250), before: heardAt))
+    }
+}
+
+extension NodeContext {
+    /// How the state machine names a connection of this node.
+    func reference(to connection: ClientConnection) -> ClientReference {
+        ClientReference(owner: id, incarnation: incarnation, connection: connection.id.rawValue)
+    }
+}
+
+extension Command {
+    /// Whether it is one of the (un)subscribe commands. Their replies are messages, which CLIENT REPLY does not turn off.
+    @inline(__always) var changesSubscriptions: Bool { flags.contains(.pubsub) && flags.contains(.noScript) }
+}

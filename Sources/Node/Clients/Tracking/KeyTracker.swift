@@ -1,0 +1,247 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Client-side caching: a client that has read a key here gets an invalidation when the key changes, through whichever node.
+///
+/// A key is noted before the read is executed, and a change is reported when its entry is applied, after the reply of the command that made it.
+/// Both follow the order of the state machine, so no reply with an old value comes after its invalidation.
+final class KeyTracker: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let clients: ClientTable
+    private let subscribers: Subscribers
+    /// Clients with CLIENT TRACKING on.
+    private(set) var clientCount: Int = 0
+    private(set) var keys: TrackingTable = TrackingTable(seed: 0)
+    private(set) var prefixes: TrackedPrefixes = TrackedPrefixes()
+    /// The term whose leader was told that this node has tracking clients.
+    private var reportedTerm: Term?
+    /// Keys that others have displaced from the table. They are invalidated at the end of the turn.
+    private var displaced: [TrackingTable.Forgotten] = []
+    /// Keys that the current transaction or script has read, each with the number of deliveries before the read.
+    private var pendingReads: [(position: Int, key: [UInt8], client: UInt64)] = []
+    /// Everything has been invalidated because there is no leader.
+    private var hasFlushedWithoutLeader: Bool = false
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ subscribers: Subscribers) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.clients = clients
+        self.subscribers = subscribers
+    }
+
+    var hasPendingReads: Bool { !pendingReads.isEmpty }
+
+    // MARK: clients
+
+    /// Turns tracking on, or changes its options.
+    func start(_ connection: ClientConnection, options: ClientTracking.Options, redirection: UInt64, prefixes wanted: [[UInt8]]) {
+        let tracking: ClientTracking = connection.tracking ?? ClientTracking()
+        if connection.tracking == nil {
+            connection.tracking = tracking
+            if clientCount == 0 { keys = TrackingTable(seed: context.random.next()) }
+            clientCount += 1
+            replica.machine.tellsOfChanges = true
+        }
+        tracking.options = options
+        tracking.redirection = redirection
+        tracking.isBroken = false
+        if !options.contains(.broadcasts) { return }
+        // No prefix means all keys. Earlier prefixes stay.
+        for prefix in wanted.isEmpty ? [[]] : wanted where !prefixes.has(prefix, connection.id.rawValue) {
+            tracking.prefixes.append(prefix)
+            prefixes.add(prefix, connection.id.rawValue)
+        }
+        tracking.prefixes = tracking.prefixes.ordered { $0.lexicographicallyPrecedes($1) }
+    }
+
+    /// The keys that the client has read stay in the table until they change.
+    func stop(_ connection: ClientConnection) {
+        guard let tracking = connection.tracking else { return }
+        prefixes.remove(connection.id.rawValue, tracking.prefixes)
+        connection.tracking = nil
+        clientCount -= 1
+        if clientCount > 0 { return }
+        keys.removeAll()
+        replica.machine.tellsOfChanges = false
+    }
+
+    /// Tells each new leader whether this node has tracking clients, which need to hear of commits at once.
+    func afterProposing() {
+        let isTracking: Bool = clientCount > 0
+        if isTracking == (reportedTerm != nil) && (!isTracking || reportedTerm == replica.raft.term) { return }
+        guard replica.raft.leader != nil else { return }
+        reportedTerm = isTracking ? replica.raft.term : nil
+        proposer.propose(.keepsCopies, isTracking ? 1 : 0)
+    }
+
+    var leak: String? { clientCount == clients.all.count { $0.tracking != nil } ? nil : "a wrong count of tracking clients" }
+
+    // MARK: reads
+
+    /// Notes the keys that a command of a tracking client reads.
+    func noteRead(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, inTransaction: Bool = false) {
+        if !KeyTracker.isRead(command) || connection.tracking?.notesKeys != true { return }
+        noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
+    }
+
+    /// Call after each command of a tracking client. If it was a script that called a read command, its keys are noted at the position of that
+    /// call, so that what the script changes afterwards is invalidated. Its calls are among the deliveries from `start` on.
+    func noteFinished(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, from start: Int = 0) {
+        // A command that the last leader confirmed may finish long after it is gone. Its result must be invalidated too.
+        if !isPlanted("cachesEndOnce") { hasFlushedWithoutLeader = false }
+        if !command.categories.contains(.scripting) || connection.tracking?.notesKeys != true { return }
+        let call: Int? = replica.machine.execution.deliveries.list[start...].firstIndex { delivery in
+            if case .called(let called, _, _, _) = delivery {
+                called._withUnsafeGuaranteedRef { KeyTracker.isRead($0) }
+            } else {
+                false
+            }
+        }
+        if let call { noteKeys(command, arguments, by: connection, at: call) }
+    }
+
+    private static func isRead(_ command: Command) -> Bool {
+        command.flags.contains(.readonly) && !command.flags.contains(.pubsub) && !command.categories.contains(.scripting)
+    }
+
+    /// - Parameter position: how many deliveries precede the read; nil if nothing has changed since the read.
+    private func noteKeys(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, at position: Int?) {
+        for (index, flags) in command.keys(in: arguments) ?? [] where !flags.contains(.notKey) {
+            if let position {
+                pendingReads.append((position, arguments[index].array, connection.id.rawValue))
+            } else {
+                track(arguments[index], connection.id.rawValue)
+            }
+        }
+    }
+
+    private func track(_ key: ByteView, _ client: UInt64) {
+        if let forgotten = keys.add(key, client) { displaced.append(forgotten) }
+    }
+
+    // MARK: invalidations
+
+    /// Invalidates the changed keys among `deliveries`. A pending read is noted at its position, because it has seen the changes before it.
+    ///
+    /// - Parameter writer: the connection of this node that made the changes; 0 for none.
+    func invalidateChanges(in deliveries: Deliveries, by writer: UInt64) {
+        var reads = pendingReads[...]
+        for (index, delivery) in deliveries.list.enumerated() {
+            while let read = reads.first, read.position <= index {
+                read.key.withView { track($0, read.client) }
+                reads.removeFirst()
+            }
+            switch delivery {
+            case .changedKey(let range, let waiter):
+                keyChanged(deliveries.bytes.view.slice(range.lowerBound, range.count), by: waiter ?? writer)
+            case .changedAll: invalidateAll()
+            case .reply, .claimed, .message, .log, .called, .accessChanged, .denied: break
+            }
+        }
+        for read in reads { read.key.withView { track($0, read.client) } }
+        pendingReads.removeAll()
+    }
+
+    private func keyChanged(_ key: ByteView, by writer: UInt64) {
+        if !prefixes.all.isEmpty { prefixes.changed(key, by: writer) }
+        // A NOLOOP client keeps its copy after its own write, so it must hear of the next change.
+        let keepsCopy: Bool = writer != 0 && clients[writer]?.tracking?.options.contains(.noLoop) == true
+        for number in keys.changed(key, keeper: keepsCopy ? writer : nil) { invalidate(key, number) }
+    }
+
+    private func invalidate(_ key: ByteView, _ number: UInt64) {
+        guard let connection = clients[number], let tracking = connection.tracking, !tracking.options.contains(.broadcasts) else {
+            return
+        }
+        sendInvalidation(connection, tracking) { writer in
+            writer.array(1)
+            writer.bulk(key)
+        }
+    }
+
+    private func invalidate(_ forgotten: TrackingTable.Forgotten) {
+        forgotten.key.withView { key in for client in forgotten.clients { invalidate(key, client) } }
+    }
+
+    /// Sends the BCAST clients what has changed since the last call.
+    func broadcastChanges() {
+        guard prefixes.hasChanges else { return }
+        prefixes.takeChanges { prefix in
+            for number in prefix.clients {
+                guard let connection = clients[number], let tracking = connection.tracking else { continue }
+                let changes = tracking.options.contains(.noLoop) ? prefix.changes.filter { $0.changer != number } : prefix.changes
+                if changes.isEmpty { continue }
+                sendInvalidation(connection, tracking) { writer in
+                    writer.array(changes.count)
+                    for change in changes { change.key.withView { writer.bulk($0) } }
+                }
+            }
+        }
+    }
+
+    /// For when databases were flushed or swapped, or this node does not know what has changed.
+    func invalidateAll() {
+        if clientCount == 0 { return }
+        keys.removeAll()
+        for connection in clients.ordered {
+            if let tracking = connection.tracking { sendInvalidation(connection, tracking) { $0.null() } }
+        }
+    }
+
+    /// Runs after the turn's replies: a client must not get an invalidation for a value that it has yet to receive.
+    func finishTurn() {
+        if clientCount == 0 { return }
+        flushIfLeaderless()
+        for forgotten in displaced { invalidate(forgotten) }
+        displaced.removeAll()
+        let keysMax: Int = context.configuration.trackedKeysMax
+        while keysMax > 0 && keys.keyCount > keysMax || keys.keyBytes > context.options.limits.trackedKeyBytesMax {
+            guard let oldest = keys.removeOldest() else { unreachable("a table that is too large has keys") }
+            invalidate(oldest)
+        }
+    }
+
+    /// Without a leader this node hears of no changes, so after a while it invalidates everything.
+    private func flushIfLeaderless() {
+        guard let since = replica.leaderlessSince else {
+            if !isPlanted("cachesEndOnce") { hasFlushedWithoutLeader = false }
+            return
+        }
+        if hasFlushedWithoutLeader || context.now.instant - since < context.options.cachesWithoutLeader { return }
+        hasFlushedWithoutLeader = true
+        invalidateAll()
+    }
+
+    /// Sends an invalidation, whose keys `body` writes, to a client or to its REDIRECT target.
+    private func sendInvalidation(_ connection: ClientConnection, _ tracking: ClientTracking, _ body: (ReplyWriter) -> Void) {
+        let message = ByteBuffer(capacity: 64)
+        guard let target = tracking.redirection == 0 ? connection : clients.open(tracking.redirection) else {
+            tracking.isBroken = true
+            if connection.version == .two { return }
+            let writer = ReplyWriter(message, version: .three)
+            writer.array(2)
+            writer.bulk("tracking-redir-broken")
+            writer.integer(Int64(tracking.redirection))
+            return subscribers.push(message.view, to: connection.id.rawValue)
+        }
+        let writer = ReplyWriter(message, version: target.version)
+        if target.version == .three {
+            writer.array(2)
+            writer.bulk("invalidate")
+        } else if tracking.redirection != 0 && subscribers.isSubscribed(target) {
+            writer.array(3)
+            writer.bulk("message")
+            writer.bulk("__redis__:invalidate")
+        } else {
+            // RESP2 has no push messages outside of pub/sub.
+            return
+        }
+        body(writer)
+        subscribers.push(message.view, to: target.id.rawValue)
+    }
+}

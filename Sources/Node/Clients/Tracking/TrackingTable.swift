@@ -1,0 +1,173 @@
+import Base
+import Database
+
+/// Which keys this node's clients have read and may keep: whoever changes one, wherever, the entry of the log comes by here. Not replicated.
+///
+/// Keys are told apart by a seeded hash of 64 bits. Where two have the same one, the older goes as if it had changed.
+struct TrackingTable {
+    /// A key that is forgotten, and the clients that have to hear of it.
+    struct Forgotten {
+        var key: [UInt8]
+        var clients: [UInt64]
+    }
+
+    private struct Item {
+        var key: [UInt8]
+        var clients: OrderedSet<UInt64>
+        /// Its place in `order` is the one with this number.
+        var number: UInt64
+    }
+
+    private var items: [UInt64: Item] = [:]
+    /// Keys in the order in which they came, those among them that went since.
+    private var order = RingBuffer<(hash: UInt64, number: UInt64)>()
+    private var lastNumber: UInt64 = 0
+    /// Pairs of a key and a client.
+    private(set) var pairCount = 0
+    private(set) var keyBytes = 0
+    private let seed: UInt64
+
+    init(seed: UInt64) { self.seed = seed }
+
+    var keyCount: Int { items.count }
+
+    /// Notes that a client has read a key. What is returned had to make room.
+    mutating func add(_ key: ByteView, _ client: UInt64) -> Forgotten? {
+        let hash = hash(key, seed: seed)
+        var displaced: Forgotten?
+        // The item is not bound to a variable: the insertion would copy its clients.
+        if let known = items[hash]?.key {
+            if known.withView({ $0.equals(key) }) {
+                insert(client, hash)
+                return nil
+            }
+            displaced = remove(hash)
+        }
+        lastNumber += 1
+        items[hash] = Item(key: key.array, clients: OrderedSet(client), number: lastNumber)
+        order.append((hash, lastNumber))
+        pairCount += 1
+        keyBytes += key.count
+        if order.count > 2 * items.count + 1024 { dropGone() }
+        return displaced
+    }
+
+    private mutating func insert(_ client: UInt64, _ hash: UInt64) {
+        if items[hash]?.clients.insert(client) == true { pairCount += 1 }
+    }
+
+    /// Forgets a key that has changed: who has it, ascending. But `keeper` goes on keeping it, and is not among them.
+    mutating func changed(_ key: ByteView, keeper: UInt64?) -> [UInt64] {
+        if items.isEmpty { return [] }
+        let hash = hash(key, seed: seed)
+        guard let item = items[hash], item.key.withView({ $0.equals(key) }) else { return [] }
+        if let keeper, item.clients.contains(keeper) {
+            items[hash]?.clients = OrderedSet(keeper)
+            pairCount -= item.clients.count - 1
+            return item.clients.filter { $0 != keeper }
+        }
+        return remove(hash)?.clients ?? []
+    }
+
+    /// Forgets the key that came first of all; nil where there is none.
+    mutating func removeOldest() -> Forgotten? {
+        while let (hash, number) = order.popFirst() {
+            if items[hash]?.number == number { return remove(hash) }
+        }
+        return nil
+    }
+
+    mutating func removeAll() {
+        items.removeAll()
+        order = RingBuffer()
+        (pairCount, keyBytes) = (0, 0)
+    }
+
+    private mutating func remove(_ hash: UInt64) -> Forgotten? {
+        guard let item = items.removeValue(forKey: hash) else { return nil }
+        pairCount -= item.clients.count
+        keyBytes -= item.key.count
+        return Forgotten(key: item.key, clients: Array(item.clients))
+    }
+
+    private mutating func dropGone() {
+        var left = RingBuffer<(hash: UInt64, number: UInt64)>()
+        while let place = order.popFirst() { if items[place.hash]?.number == place.number { left.append(place) } }
+        order = left
+    }
+}
+
+/// Prefixes whose keys some clients are told of (CLIENT TRACKING with BCAST), and what has changed among them since they were last told.
+struct TrackedPrefixes {
+    struct Change {
+        var key: [UInt8]
+        /// The client that made it; 0 for none.
+        var changer: UInt64
+    }
+
+    struct Prefix {
+        let bytes: [UInt8]
+        var clients: OrderedSet<UInt64>
+        var changes: [Change] = []
+    }
+
+    private(set) var all: [Prefix] = []
+    /// Positions in `all`.
+    private var positions: [[UInt8]: Int] = [:]
+    private(set) var hasChanges = false
+
+    mutating func add(_ bytes: [UInt8], _ client: UInt64) {
+        if let index = positions[bytes] {
+            all[index].clients.insert(client)
+        } else {
+            positions[bytes] = all.count
+            all.append(Prefix(bytes: bytes, clients: OrderedSet(client)))
+        }
+    }
+
+    mutating func remove(_ client: UInt64, _ prefixes: some Sequence<[UInt8]>) {
+        for bytes in prefixes {
+            guard let index = positions[bytes] else { continue }
+            all[index].clients.remove(client)
+            if !all[index].clients.isEmpty { continue }
+            all.swapAt(index, all.count - 1)
+            positions[all[index].bytes] = index
+            positions[bytes] = nil
+            all.removeLast()
+        }
+    }
+
+    /// Whether a client has a prefix.
+    func has(_ bytes: [UInt8], _ client: UInt64) -> Bool { positions[bytes].map { all[$0].clients.contains(client) } ?? false }
+
+    mutating func changed(_ key: ByteView, by changer: UInt64) {
+        for index in all.indices where all[index].bytes.withView({ begins(key, with: $0) }) {
+            all[index].changes.append(Change(key: key.array, changer: changer))
+            hasChanges = true
+        }
+    }
+
+    /// Hands out what has changed: each key once, in order, with who changed it last.
+    mutating func takeChanges(_ body: (Prefix) -> Void) {
+        if !hasChanges { return }
+        hasChanges = false
+        for index in all.indices where !all[index].changes.isEmpty {
+            var prefix = all[index]
+            all[index].changes.removeAll()
+            let order = prefix.changes.indices.sorted {
+                let order = compare(prefix.changes[$0].key, prefix.changes[$1].key)
+                return order == 0 ? $0 > $1 : order < 0
+            }
+            var changes: [Change] = []
+            for place in order where changes.last?.key != prefix.changes[place].key { changes.append(prefix.changes[place]) }
+            prefix.changes = changes
+            body(prefix)
+        }
+    }
+
+    private func begins(_ key: ByteView, with prefix: ByteView) -> Bool {
+        key.count >= prefix.count && key.slice(0, prefix.count).equals(prefix)
+    }
+
+    private func compare(_ a: [UInt8], _ b: [UInt8]) -> Int { a.withView { a in b.withView { a.compare($0) } } }
+}

@@ -1,0 +1,90 @@
+import Base
+import Database
+import RESP
+
+/// Accompanies a transaction of this node's client while the state machine executes it: answers its local commands, counts its commands, and
+/// shows them to monitors.
+final class RunningTransaction: TransactionHost {
+    private struct State {
+        let connection: ClientConnection
+        /// When its EXEC was taken.
+        let taken: Instant?
+        /// Where the current command's reply begins in the output, and where its deliveries begin.
+        var replyStart: Int
+        var deliveryStart: Int = 0
+    }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let monitors: MonitorFeed
+    private let recorder: CommandRecorder
+    private let tracker: KeyTracker
+    private let local: LocalCommands
+    private var state: State?
+    private let arguments: Arguments = Arguments()
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
+        _ tracker: KeyTracker, _ local: LocalCommands
+    ) {
+        self.context = context
+        self.replica = replica
+        self.clients = clients
+        self.monitors = monitors
+        self.recorder = recorder
+        self.tracker = tracker
+        self.local = local
+    }
+
+    func begin(_ connection: ClientConnection, taken: Instant?, discards: Bool) {
+        // The replies of local commands are skipped with the others.
+        connection.skipsReply = discards
+        state = State(connection: connection, taken: taken, replyStart: connection.output.count)
+    }
+
+    func end() {
+        guard let connection = state.take()?.connection else { unreachable("a transaction that ends has begun") }
+        connection.skipsReply = false
+        if monitors.isActive, let exec = replica.table.find(ByteView("exec")) {
+            arguments.replace(with: [Array("exec".utf8)])
+            monitors.show(exec, arguments, from: connection)
+        }
+    }
+
+    /// Stops accompanying the transaction; returns whether there was one.
+    @discardableResult func abandon() -> Bool { state.take() != nil }
+
+    /// The reply so far has moved in the output while a script was suspended.
+    func moveReply(by offset: Int) { state?.replyStart += offset }
+
+    func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
+        guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }
+        arguments.take(words.views, from: 0, count: words.count)
+        if context.traits.local(command) == .monitor {
+            clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
+        } else {
+            local.run(command, arguments, for: connection)
+        }
+        // Within a transaction, CLIENT CACHING applies to all the commands that follow.
+        connection.tracking?.noteCommand()
+        check(!connection.owesLocalReply, "within a transaction a node answers at once")
+        return connection.writer
+    }
+
+    func carriedOut(_ command: Command, _ words: Arguments) {
+        guard let current = state else { unreachable("a node counts only its own clients' transactions") }
+        let connection: ClientConnection = current.connection
+        connection.database = replica.machine.execution.database
+        recorder.count(command)
+        if connection.tracking != nil {
+            tracker.noteRead(command, words, by: connection, inTransaction: true)
+            tracker.noteFinished(command, words, by: connection, from: current.deliveryStart)
+        }
+        if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
+        if let taken = current.taken { recorder.noteAnswered(command.index, words, connection, taken: taken) }
+        if monitors.isActive { monitors.show(command, words, from: connection) }
+        state?.replyStart = connection.output.count
+        state?.deliveryStart = replica.machine.execution.deliveries.list.count
+    }
+}

@@ -1,0 +1,289 @@
+import Base
+import Database
+import RESP
+
+/// MULTI up to EXEC. The commands in between are checked and queued here, and EXEC proposes them as one item (`TransactionItem`).
+final class Transactions: NodeComponent {
+    private static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let space: DiskSpace
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private let pause: ClientPause
+    private let subscribers: Subscribers
+    private let writes: WriteSubmitter
+    /// Bytes of all queued commands.
+    private(set) var queuedBytes: Int = 0
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ space: DiskSpace, _ clients: ClientTable,
+        _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ writes: WriteSubmitter
+    ) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.space = space
+        self.clients = clients
+        self.recorder = recorder
+        self.pause = pause
+        self.subscribers = subscribers
+        self.writes = writes
+    }
+
+    /// MULTI outside of a transaction.
+    func begin(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
+        if connection.readsInFlight > 0 && !writes.moveReadsIntoLog(of: connection) { return .mustWait }
+        connection.beginReply()
+        recorder.noteTaken(command, arguments, from: connection)
+        connection.transaction = QueuedTransaction()
+        reply(connection) { $0.ok() }
+        return .taken
+    }
+
+    /// Takes a command after MULTI. Returns nil if the command has ended the transaction and is to run as a local command (QUIT, RESET).
+    func take(
+        _ resolution: CommandResolution, _ arguments: Arguments, in transaction: QueuedTransaction,
+        of connection: ClientConnection
+    ) -> Dispatch? {
+        guard case .command(let command) = resolution else {
+            return refuseMalformed(resolution, arguments, transaction, connection)
+        }
+        if pause.holds(command, arguments) { return pause.wait(connection) }
+        switch context.traits.local(command) {
+        case .exec: return exec(command, arguments, transaction, connection)
+        case .multi:
+            connection.beginReply()
+            replyError(connection, "ERR MULTI calls can not be nested")
+        case .discard:
+            connection.beginReply()
+            recorder.noteTaken(command, arguments, from: connection)
+            drop(connection)
+            unwatch(connection)
+            reply(connection) { $0.ok() }
+        case .quit, .reset:
+            if !connection.isIdle { return .mustWait }
+            drop(connection)
+            return nil
+        default:
+            if command.kind == .watch {
+                connection.beginReply()
+                replyError(connection, "ERR WATCH inside MULTI is not allowed")
+            } else if Transactions.isExecOnce(command, arguments) {
+                return execOnce(command, arguments, transaction, connection)
+            } else {
+                queue(command, arguments, transaction, connection)
+            }
+        }
+        return .taken
+    }
+
+    /// Whether it is `KV.ONCE id EXEC`.
+    static func isExecOnce(_ command: Command, _ arguments: Arguments) -> Bool {
+        command.access == .once && arguments.count == 3 && arguments[2].equalsIgnoringCase("exec")
+    }
+
+    /// Forgets the queued commands.
+    func drop(_ connection: ClientConnection) {
+        guard let transaction = connection.transaction.take() else { return }
+        queuedBytes -= transaction.bytes.count
+        check(queuedBytes >= 0, "no more bytes leave the transactions than came in")
+    }
+
+    func unwatch(_ connection: ClientConnection) {
+        if connection.isWatching { proposer.propose(.unwatched, connection.id.rawValue) }
+        connection.isWatching = false
+    }
+
+    var leak: String? {
+        queuedBytes == clients.all.reduce(0) { $0 + ($1.transaction?.bytes.count ?? 0) } ? nil : "a wrong count of queued bytes"
+    }
+
+    // MARK: replies
+
+    private func reply(_ connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
+        clients.replyInOrder(connection, after: proposer.lastNumber, write)
+    }
+
+    private func replyError(_ connection: ClientConnection, _ text: String) {
+        context.statistics.countError(text)
+        reply(connection) { $0.error(text: text) }
+    }
+
+    /// Refuses a command between MULTI and EXEC, which makes EXEC fail.
+    func refuseQueued(_ connection: ClientConnection, _ transaction: QueuedTransaction, _ text: String) {
+        connection.beginReply()
+        connection.lastCommandAt = context.now.instant
+        queuedBytes -= transaction.bytes.count
+        transaction.fail()
+        replyError(connection, text)
+    }
+
+    /// Refuses EXEC, which ends the transaction.
+    func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, because reason: String) -> Dispatch {
+        abort(command, arguments, connection, error: Transactions.abortPrefix + reason)
+    }
+
+    private func abort(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, error: String) -> Dispatch {
+        connection.beginReply()
+        recorder.noteTaken(command, arguments, from: connection)
+        recorder.noteFailed(command.index)
+        drop(connection)
+        unwatch(connection)
+        replyError(connection, error)
+        return .taken
+    }
+
+    private func refuseMalformed(
+        _ resolution: CommandResolution, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
+    ) -> Dispatch {
+        let reply = ByteBuffer()
+        replica.table.replyError(resolution, arguments, ReplyWriter(reply))
+        let text: String = reply.view.slice(1, reply.count - 3).text
+        if case .wrongArgumentCount(let command) = resolution {
+            recorder.noteRejected(command)
+            if context.traits.local(command) == .exec { return abort(command, arguments, connection, error: text) }
+        }
+        refuseQueued(connection, transaction, text)
+        return .taken
+    }
+
+    // MARK: queueing
+
+    private func queue(
+        _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
+    ) {
+        if command.flags.contains(.noMulti) || context.traits.local(command)?.repliesLater == true {
+            recorder.noteRejected(command)
+            return refuseQueued(connection, transaction, "ERR Command not allowed inside a transaction")
+        }
+        if !transaction.isFailed {
+            if let error = prepare(command, arguments, transaction, connection) {
+                return refuseQueued(connection, transaction, error)
+            }
+            if command.repliesWithStoredData(arguments) {
+                transaction.expect(bytes: writes.expectedReplyBytes(arguments, database: connection.database))
+            }
+            transaction.append(arguments, command, changesNoData: replica.machine.changesNoData(command, arguments))
+            if command.scope == .local && context.traits.local(command) != .select { transaction.hasLocal = true }
+            if space.mayGrow(command, arguments) { transaction.mayGrow = true }
+            subscribers.noteCommand(command, of: connection)
+            queuedBytes += arguments.byteCount
+        }
+        connection.beginReply()
+        connection.lastCommandAt = context.now.instant
+        connection.lastCommandName = command.fullName
+        reply(connection) { $0.simple("QUEUED") }
+    }
+
+    /// Checks a command, and rewrites it into the form in which it is queued. Returns the error if it can't be queued.
+    private func prepare(
+        _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
+    ) -> String? {
+        if let error = space.refusal(of: command, arguments) ?? limitExceeded(by: arguments, in: transaction) { return error }
+        // As in Redis. Earlier commands of the connection may still free memory, and EXEC decides in any case.
+        if connection.proposalsInFlight == 0, let error = replica.machine.execution.memoryRefusal(of: command) { return error }
+        if context.traits.local(command) == .configSet, !rewriteClusterParameters(arguments) {
+            return "ERR in a transaction one CONFIG SET sets parameters of the cluster or of the node, not both"
+        }
+        // All arguments of a transaction go into the log.
+        if context.traits.mayHoldSecrets(command.index), case .command(let queued) = replica.table.resolve(arguments),
+            queued.scope != .write, !context.traits.secretArguments(queued.index, arguments).isEmpty
+        {
+            return "ERR Command not allowed inside a transaction: its password would be in the log"
+        }
+        return nil
+    }
+
+    private func limitExceeded(by arguments: Arguments, in transaction: QueuedTransaction) -> String? {
+        let (bytes, commandBytesMax) = (arguments.byteCount, context.options.limits.commandBytesMax)
+        if transaction.words.count + arguments.count >= CommandBatch.argumentsMax {
+            return "ERR a transaction has at most \(CommandBatch.argumentsMax - 1) words; nothing of it is executed"
+        }
+        if transaction.bytes.count + bytes > commandBytesMax {
+            return "ERR a transaction has at most \(commandBytesMax) bytes; nothing of it is executed"
+        }
+        if let error = writes.refusal(ofLargeCommand: transaction.bytes.count + bytes) { return error }
+        if queuedBytes + bytes > context.options.limits.queuedBytesMax {
+            return "ERR the transactions that wait for EXEC at this node have \(queuedBytes) bytes, and at most "
+                + "\(context.options.limits.queuedBytesMax); nothing of this one is executed"
+        }
+        return nil
+    }
+
+    /// Turns a CONFIG SET of cluster parameters into the command that sets them through the log. Returns false if it also sets parameters of this
+    /// node. An invalid one is left alone, and fails when it is executed.
+    private func rewriteClusterParameters(_ arguments: Arguments) -> Bool {
+        let configuration: ServerConfiguration = context.configuration
+        var words: [[UInt8]] = [Array("KV.SET-PARAMETER".utf8)]
+        var hasLocalParameter: Bool = false
+        for index in stride(from: 2, to: arguments.count - 1, by: 2) {
+            var value: String = ""
+            guard let position = configuration.position(arguments[index].text),
+                configuration.objection(to: arguments[index + 1], at: position, normalized: &value) == nil
+            else { return true }
+            if configuration.parameters[position].isReplicated {
+                words += [Array(configuration.parameters[position].nameInLog.utf8), Array(value.utf8)]
+            } else {
+                hasLocalParameter = true
+            }
+        }
+        if words.count == 1 || arguments.count % 2 != 0 { return true }
+        if hasLocalParameter { return false }
+        arguments.replace(with: words)
+        return true
+    }
+
+    // MARK: EXEC
+
+    private func execOnce(
+        _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
+    ) -> Dispatch {
+        if let error = Execution.objection(toID: arguments[1]) {
+            return abort(command, arguments, connection, because: "\(error)")
+        }
+        if transaction.hasLocal {
+            return abort(
+                command, arguments, connection,
+                because: "ERR a node answers one of its commands by itself, which KV.ONCE can't repeat")
+        }
+        return exec(command, arguments, transaction, connection, once: arguments[1])
+    }
+
+    private func exec(
+        _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection,
+        once id: ByteView? = nil
+    ) -> Dispatch {
+        if transaction.isFailed {
+            return abort(command, arguments, connection, error: "EXECABORT Transaction discarded because of previous errors.")
+        }
+        if transaction.hasWrites && pause.isActive { return pause.wait(connection) }
+        if replica.isRefusingCommands { return abort(command, arguments, connection, because: replica.refusal) }
+        if space.refused == .all && transaction.hasWrites || space.refused == .growing && transaction.mayGrow {
+            return abort(command, arguments, connection, because: space.error)
+        }
+        if transaction.commands == 0 && !connection.isWatching && id == nil {
+            connection.beginReply()
+            recorder.noteTaken(command, arguments, from: connection)
+            drop(connection)
+            reply(connection) { $0.array(0) }
+            return .taken
+        }
+        if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
+        if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
+        let isLarge: Bool = transaction.bytes.count > context.options.limits.wholeBytesMax
+        if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
+        // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
+        recorder.noteTakenWithoutShowing(command, from: connection)
+        drop(connection)
+        transaction.close(watches: connection.isWatching, once: id)
+        connection.isWatching = false
+        connection.awaitsOutcome = transaction.changesConnection
+        if isLarge { return writes.beginLarge(.transaction, transaction.words, in: transaction.bytes, for: connection) }
+        writes.propose(.transaction, transaction.words, for: connection, database: connection.database)
+        if connection.skipsNextReply { writes.skipLastReply(connection) }
+        return .taken
+    }
+}

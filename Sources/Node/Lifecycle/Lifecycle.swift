@@ -1,0 +1,13 @@
+/// Where a node is between its start and its exit.
+struct Lifecycle {
+    var isIncarnationDurable: Bool = false
+    /// WAL records that must be durable before the node sends anything more (`RejoinGuard`).
+    var awaitedRecords: Int = 0
+    /// A graceful shutdown has begun.
+    var isStopping: Bool = false
+    /// The state machine has been told that this incarnation's connections are closing.
+    var hasEndedIncarnation: Bool = false
+
+    /// Whether the node may send to peers and take commands.
+    var isActive: Bool { isIncarnationDurable && awaitedRecords == 0 }
+}

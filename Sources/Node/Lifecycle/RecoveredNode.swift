@@ -1,0 +1,40 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// What a node reads from its data directory at start-up: the newest intact state file (`StateRecovery`), and the log after it (`GroupRecovery`).
+struct RecoveredNode {
+    let states: StateRecovery
+    let log: WriteAheadLog
+    let report: RecoveryReport
+    let machine: StateMachine
+    let raftState: RecoveredState
+    /// The previous incarnation; 0 if there was no log.
+    let lastIncarnation: Incarnation
+    /// Set if the log ends before the state file, and must begin again after it.
+    let logRestart: (index: LogIndex, term: Term)?
+
+    init(
+        _ source: any RecoverySource, options: NodeOptions, identity: NodeIdentity, marker: ApplyMarker?,
+        progress: @escaping (Int, Int) -> Void
+    ) throws(StorageError) {
+        var states = StateRecovery(source, identity: identity, group: .first, commands: options.commands, progress: progress)
+        try states.run()
+        // The seed of the keyspace's hash is the same on every node. It is random per cluster, so that outsiders can't choose colliding keys.
+        let seed: UInt64 = options.clusterID.high ^ options.clusterID.low
+        var recovery = GroupRecovery(
+            machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
+            scriptStretch: options.scriptStretch, cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax),
+            progress: progress)
+        recovery.applyMarker = marker
+        let recovered = try WriteAheadLog.recover(from: source, identity: identity, options: options.log, visitor: &recovery)
+        try states.requireReach(base: recovered.log.base(of: .first).index)
+        var state: RecoveredState = recovery.recoveredState()
+        state.isReturning = recovered.log.isReturning
+        self.states = states
+        (log, report) = (recovered.log, recovered.report)
+        (machine, raftState, lastIncarnation) = (recovery.machine, state, recovery.incarnation)
+        logRestart = recovery.restart.map { ($0.index, $0.term) }
+    }
+}

@@ -1,0 +1,98 @@
+import Base
+import Consensus
+import Storage
+
+/// A graceful shutdown: the node transfers its leadership and answers the commands in flight before the process exits.
+final class Shutdown: NodeComponent {
+    private static let grace: Nanoseconds = .milliseconds(2_000)
+    /// The time limit when a damaged log segment or state file must be replaced first, because the next start would fail without that.
+    private static let repairGrace: Nanoseconds = .milliseconds(8_000)
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let reads: ReadIndexQueue
+    private let store: StateFileStore
+    private let clients: ClientTable
+    private let gate: ReplyGate
+    private let subscribers: Subscribers
+    private let writes: WriteSubmitter
+    private let view: NodeView
+    /// When the node stops waiting.
+    private(set) var activeDeadline: Instant = .never
+    private var hasSealedLog: Bool = false
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
+        _ reads: ReadIndexQueue, _ store: StateFileStore, _ clients: ClientTable, _ gate: ReplyGate, _ subscribers: Subscribers,
+        _ writes: WriteSubmitter, _ view: NodeView
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.reads = reads
+        self.store = store
+        self.clients = clients
+        self.gate = gate
+        self.subscribers = subscribers
+        self.writes = writes
+        self.view = view
+    }
+
+    func begin(waits: Bool = true) {
+        if context.lifecycle.isStopping { return }
+        context.lifecycle.isStopping = true
+        let now: Instant = context.now.instant
+        activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now
+        // The pause after a failed state file may be longer than that.
+        if store.isStateOnlyInMemory { store.retryAt = now }
+        context.log(.notice, "stopping: no new commands are taken, what is on its way is answered first")
+        if replica.raft.role == .leader, !transport.connectedPeers.isEmpty,
+            case .started(let successor) = replica.transferLeadership(to: nil)
+        {
+            context.log(.info, "handing leadership to node \(successor)")
+        }
+        context.isTurnWanted = true
+    }
+
+    /// Exits when nothing is in flight any more, or when the time is up.
+    func afterProposing() {
+        guard context.lifecycle.isStopping else { return }
+        if !context.lifecycle.hasEndedIncarnation { endIncarnation() }
+        if context.now.instant < activeDeadline {
+            if !isAllAnswered || store.isStateOnlyInMemory || !disk.log.isIdle { return }
+            if !hasSealedLog {
+                hasSealedLog = true
+                return disk.log.seal()
+            }
+        }
+        for connection in clients.ordered where !connection.isClosing { clients.close(connection, .afterOutput) }
+        if store.isStateOnlyInMemory {
+            context.log(.error, "stops without a state file that it could start from: \(view.storageWarning)")
+        }
+        context.effects.exit = 0
+    }
+
+    /// Tells the state machine that this node's connections end, so that it pops nothing more for them. Pending deliveries get time to leave first.
+    private func endIncarnation() {
+        if context.now.instant + .milliseconds(1_000) < activeDeadline,
+            clients.all.contains(where: { !$0.pendingDeliveries.isEmpty })
+        {
+            return
+        }
+        subscribers.reportProgress(atOnce: true)
+        context.lifecycle.hasEndedIncarnation = true
+        if clients.all.contains(where: \.hasReplicatedState) { proposer.propose(.runEnds) }
+    }
+
+    /// Whether all commands are executed, their replies are sent, and the other nodes can continue without this one.
+    private var isAllAnswered: Bool {
+        if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding { return false }
+        if clients.all.contains(where: { $0.isSlowReader && !$0.isClosing }) { return false }
+        return replica.raft.role == .leader ? transport.peers.isEmpty : reads.isEmpty
+    }
+}

@@ -1,0 +1,124 @@
+import Base
+import Database
+import RESP
+
+/// The subcommands of ACL that a node answers by itself.
+struct AccessCommands: LocalCommandFamily {
+    let call: LocalCall
+    let denials: DenialRecorder
+    let passwords: PasswordGenerator
+    let writes: WriteSubmitter
+
+    func run(_ local: LocalCommand) {
+        if arguments.count > 3 { return CommandTable.subcommandSyntaxError(container: "ACL", arguments[1], connection.writer) }
+        switch local {
+        case .aclCategories: listCategories()
+        case .aclGeneratePassword: generatePassword()
+        case .aclLoad, .aclSave: useFile(saves: local == .aclSave)
+        case .aclLog: showDenials()
+        case .aclWhoAmI: node.describer.userName(of: connection).withView { connection.writer.bulk($0) }
+        default: CommandHelp.reply("ACL", Self.accessHelp, connection.writer)
+        }
+    }
+
+    private func listCategories() {
+        var names = CommandCategories.names.map { $0.1.description }
+        if arguments.count == 3 {
+            guard let category = CommandCategories.named(arguments[2].text.lowercased()) else {
+                return replyError("ERR Unknown category '\(arguments[2].text.prefix(128))'")
+            }
+            names = node.replica.table.commands(in: category).map(\.fullName)
+        }
+        connection.writer.array(names.count)
+        for name in names { connection.writer.bulk(text: name) }
+    }
+
+    private func generatePassword() {
+        guard let bits = number(or: 256) else { return }
+        if bits <= 0 || bits > 4096 {
+            return replyError(
+                "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+        }
+        if context.options.access.secret.isEmpty { return replyError("ERR this node was given no random bytes") }
+        var digits: [UInt8] = []
+        while digits.count * 4 < bits {
+            digits += passwords.nextDigits(secret: context.options.access.secret)
+        }
+        digits.withView { connection.writer.bulk($0.slice(0, (bits + 3) / 4)) }
+    }
+
+    private func showDenials() {
+        if arguments.count == 3 && arguments[2].equalsIgnoringCase("reset") {
+            denials.reset()
+            return connection.writer.ok()
+        }
+        guard let count = number(or: 10) else { return }
+        denials.log.write(max(0, count), now: context.now.wall.milliseconds, to: connection.writer)
+    }
+
+    /// The number behind the subcommand; nil after the error was replied.
+    private func number(or usual: Int) -> Int? {
+        if arguments.count == 2 { return usual }
+        if let number = parseInteger(arguments[2]) { return Int(number) }
+        replyError("ERR value is not an integer or out of range")
+        return nil
+    }
+
+    // MARK: the file
+
+    private func useFile(saves: Bool) {
+        guard let path = context.options.access.filePath else {
+            return replyError(
+                "ERR This Redis instance is not configured to use an ACL file. Users are stored with the data; for a file of them, start kvd with --aclfile"
+            )
+        }
+        connection.waiting = .file
+        context.effects.usersFiles.append(
+            UsersFileJob(connection: connection.id, path: path, text: saves ? machine.users.text : nil))
+    }
+
+    func fileDone(_ outcome: UsersFileJob.Outcome) {
+        switch outcome {
+        case .written: connection.writer.ok()
+        case .failed(let reason): replyError("ERR \(reason)")
+        case .read(let text): text.withView { load($0) }
+        }
+    }
+
+    private func load(_ text: ByteView) {
+        if node.replica.isRefusingCommands { return replyError(node.replica.refusal) }
+        do {
+            let users = try Users(
+                text: text, path: context.options.access.filePath ?? "", grantsChannels: machine.accessParameters.grantsChannels,
+                table: node.replica.table)
+            writes.propose(.notice, words: [[Notice.usersLoaded.rawValue], users.text], for: connection, database: 0)
+        } catch {
+            replyError("ERR \(error); no user was changed")
+        }
+    }
+
+    private static let accessHelp = [
+        "CAT [<category>]", "    The categories, or the commands of one.",
+        "DELUSER <username> [<username> ...]", "    Delete users and close their connections, on all nodes.",
+        "DRYRUN <username> <command> [<arg> ...]", "    Say whether a user may run a command, without running it.",
+        "GENPASS [<bits>]", "    A random password, of 256 bits unless another number is given.",
+        "GETUSER <username>", "    The rules of a user.",
+        "LIST", "    All users with their rules, as a file of users has them.",
+        "LOAD", "    Replace the users of the cluster with those in this node's file.",
+        "LOG [<count> | RESET]", "    What this node's clients were refused lately.",
+        "SAVE", "    Write the users to this node's file.",
+        "SETUSER <username> [<rule> ...]", "    Make or change a user, on all nodes.",
+        "USERS", "    The names of all users.",
+        "WHOAMI", "    The name of this connection's user.",
+    ]
+}
+
+/// Derives the passwords of ACL GENPASS from the secret that the driver gave the node.
+final class PasswordGenerator {
+    private var count: UInt64 = 0
+
+    func nextDigits(secret: [UInt8]) -> [UInt8] {
+        count += 1
+        return Rules.digits(SHA256.hmac(key: secret, message: Array(String(count).utf8)))
+    }
+}

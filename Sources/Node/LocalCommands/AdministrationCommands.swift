@@ -1,0 +1,88 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Commands for operators: DEBUG, and the KV commands that `kvctl` uses.
+struct AdministrationCommands: LocalCommandFamily {
+    let call: LocalCall
+    let replica: Replica
+    let pause: ClientPause
+    let verifier: ReloadVerifier
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .kvStatus: kvStatus()
+        case .kvTransferLeader: kvTransferLeader()
+        case .debugSleep: debugSleep()
+        case .debugReload: debugReload()
+        case .debugHelp: CommandHelp.reply("DEBUG", Self.debugHelp, connection.writer)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    // MARK: KV
+
+    private func kvStatus() {
+        FigureReply.status.write(FigureSource(node, for: connection), to: connection.writer)
+    }
+
+    /// KV.TRANSFER-LEADER [node]: answered when the transfer has begun; the new leader shows in KV.STATUS.
+    private func kvTransferLeader() {
+        var target: NodeID?
+        if arguments.count > 1 {
+            guard let number = parseInteger(arguments[1]), number > 0, number <= Int64(UInt32.max),
+                raft.configuration.voters.contains(NodeID(UInt32(number)))
+            else { return replyError("ERR no such node in this cluster") }
+            target = NodeID(UInt32(number))
+        }
+        if let target, target == raft.leader { return connection.writer.ok() }
+        switch replica.transferLeadership(to: target) {
+        case .started(let successor):
+            context.log(.notice, "handing leadership to node \(successor), as asked by \(connection.address)")
+            context.isTurnWanted = true
+            connection.writer.ok()
+        case .notLeader(let hint):
+            replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
+        case .noCandidate:
+            replyError("ERR no other node is connected and up to date: leadership stays here")
+        case .alreadyInProgress:
+            replyError("ERR leadership is already being handed on")
+        }
+    }
+
+    // MARK: DEBUG
+
+    private func debugSleep() {
+        guard let seconds = parseDouble(arguments[2]), seconds >= 0, seconds <= 3600 else {
+            return replyError("ERR DEBUG SLEEP takes 0 to 3600 seconds")
+        }
+        pause.sleep(connection, until: context.now.instant + Nanoseconds(UInt64(seconds * 1e9)))
+    }
+
+    private func debugReload() {
+        var saves = true
+        for index in 2..<arguments.count {
+            // The state is compared and stays where it is: nothing is flushed, nothing merged.
+            if arguments[index].equalsIgnoringCase("nosave") {
+                saves = false
+            } else if !arguments[index].equalsIgnoringCase("merge") && !arguments[index].equalsIgnoringCase("noflush") {
+                return replyError("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
+            }
+        }
+        if verifier.isRunning || verifier.awaitsStateFile { return replyError("ERR another DEBUG RELOAD is in progress") }
+        if machine.appliedIndex == .zero { return connection.writer.ok() }
+        connection.waiting = .selfCheck
+        verifier.request(for: connection.id, saves: saves)
+    }
+
+    private static let debugHelp = [
+        "DIGEST", "    A digest of all keys and values.",
+        "DIGEST-VALUE <key> [<key> ...]", "    Digests of the values of keys.",
+        "OBJECT <key>", "    How a value is kept.",
+        "PROTOCOL <type>", "    A value of a type of the protocol.",
+        "RELOAD", "    Read this node's log back from disk, apply it anew and compare the states.",
+        "SET-ACTIVE-EXPIRE <0|1>", "    Turn the removal of expired keys off and on, in the whole cluster.",
+        "SLEEP <seconds>", "    Delay this connection (the node goes on).",
+    ]
+}

@@ -1,0 +1,264 @@
+import Base
+import Database
+import RESP
+
+/// CLIENT and its subcommands, about this node's own connections.
+struct ClientCommands: LocalCommandFamily {
+    let call: LocalCall
+    let clients: ClientTable
+    let subscribers: Subscribers
+    let pause: ClientPause
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .clientID: connection.writer.integer(Int64(connection.id.rawValue))
+        case .clientGetName: clientGetName()
+        case .clientSetName: clientSetName()
+        case .clientSetInfo: clientSetInfo()
+        case .clientInfo: clientInfo()
+        case .clientList: clientList()
+        case .clientKill: clientKill()
+        case .clientReply: clientReply()
+        case .clientPause: clientPause()
+        case .clientNoEvict: clientSwitch(\.isNoEvict)
+        case .clientNoTouch: clientSwitch(\.isNoTouch)
+        case .clientUnpause:
+            pause.end()
+            connection.writer.ok()
+        case .clientHelp: CommandHelp.reply("CLIENT", Self.clientHelp, connection.writer)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    private func clientSetName() {
+        if !ConnectionCommands.isNameAllowed(arguments[2]) { return replyError(ConnectionCommands.nameError) }
+        connection.name = arguments[2].array
+        subscribers.registerName(of: connection)
+        connection.writer.ok()
+    }
+
+    private func clientGetName() {
+        if connection.name.isEmpty { return connection.writer.null() }
+        connection.name.withView { connection.writer.bulk($0) }
+    }
+
+    private func clientSetInfo() {
+        let value = arguments[3]
+        let isLibraryName = arguments[2].equalsIgnoringCase("lib-name")
+        if !isLibraryName && !arguments[2].equalsIgnoringCase("lib-ver") {
+            return replyError("ERR Unrecognized option '\(arguments[2].text)'")
+        }
+        if !ConnectionCommands.isNameAllowed(value) {
+            return replyError("ERR \(arguments[2].text) cannot contain spaces, newlines or special characters.")
+        }
+        if isLibraryName { connection.libraryName = value.array } else { connection.libraryVersion = value.array }
+        connection.writer.ok()
+    }
+
+    private func clientReply() {
+        let mode = arguments[2]
+        if mode.equalsIgnoringCase("on") {
+            connection.repliesAreOff = false
+            connection.skipsReply = false
+            connection.writer.ok()
+        } else if mode.equalsIgnoringCase("off") {
+            connection.repliesAreOff = true
+        } else if mode.equalsIgnoringCase("skip") {
+            if !connection.repliesAreOff { connection.skipsNextReply = true }
+        } else {
+            replyError("ERR syntax error")
+        }
+    }
+
+    private func clientSwitch(_ path: ReferenceWritableKeyPath<ClientConnection, Bool>) {
+        if arguments[2].equalsIgnoringCase("on") {
+            connection[keyPath: path] = true
+        } else if arguments[2].equalsIgnoringCase("off") {
+            connection[keyPath: path] = false
+        } else {
+            return replyError("ERR syntax error")
+        }
+        connection.writer.ok()
+    }
+
+    /// CLIENT PAUSE milliseconds [WRITE | ALL]: holds the commands of this node's clients. Of two pauses the stricter and the
+    /// longer hold.
+    private func clientPause() {
+        var holdsReads = true
+        if arguments.count > 4 { return replyError("ERR syntax error") }
+        if arguments.count == 4 {
+            if arguments[3].equalsIgnoringCase("write") {
+                holdsReads = false
+            } else if !arguments[3].equalsIgnoringCase("all") {
+                return replyError("ERR CLIENT PAUSE mode must be WRITE or ALL")
+            }
+        }
+        guard let milliseconds = parseInteger(arguments[2]) else {
+            return replyError("ERR timeout is not an integer or out of range")
+        }
+        if milliseconds < 0 { return replyError("ERR timeout is negative") }
+        if milliseconds > Int64.max / 1_000_000 { return replyError("ERR timeout is out of range") }
+        pause.begin(until: context.now.instant + .milliseconds(UInt64(milliseconds)), holdsReads: holdsReads)
+        connection.writer.ok()
+    }
+
+    private static let clientHelp = [
+        "CACHING (YES|NO)", "    Say whether the keys of the next command are tracked, in the modes OPTIN and OPTOUT.",
+        "GETREDIR", "    Return the client ID we are redirecting to when tracking is enabled.",
+        "GETNAME", "    Return the name of the current connection.",
+        "ID", "    Return the ID of the current connection.",
+        "INFO", "    Return information about the current client connection.",
+        "KILL <ip:port>", "    Kill the connection made from <ip:port>.",
+        "KILL <option> <value> [<option> <value> [...]]",
+        "    Kill connections. Options are: ADDR, LADDR, TYPE, USER, SKIPME, ID.",
+        "LIST [TYPE type | ID id [id ...]]", "    Return information about the connections of this node.",
+        "PAUSE <timeout> [WRITE|ALL]", "    Suspend the clients of this node for <timeout> milliseconds.",
+        "REPLY (ON|OFF|SKIP)", "    Control the replies sent to the current connection.",
+        "SETNAME <name>", "    Assign the name <name> to the current connection.",
+        "SETINFO <option> <value>", "    Set client meta attributes: LIB-NAME, LIB-VER.",
+        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]", "         [OPTIN] [OPTOUT] [NOLOOP]",
+        "    Tell this connection when keys change that it has read.",
+        "TRACKINGINFO", "    Report tracking status for the current connection.",
+        "UNBLOCK <clientid> [TIMEOUT|ERROR]", "    Unblock the specified blocked client.",
+        "UNPAUSE", "    Stop the current client pause, resuming traffic.",
+        "NO-EVICT (ON|OFF)", "    Protect the current connection from eviction.",
+        "NO-TOUCH (ON|OFF)", "    Do not change the access times of keys for the current connection.",
+    ]
+
+    // MARK: lists
+
+    private func clientList() {
+        var wanted = clients.ordered
+        if arguments.count >= 4 && arguments[2].equalsIgnoringCase("id") {
+            var ids: [UInt64] = []
+            for index in 3..<arguments.count {
+                guard let id = parseInteger(arguments[index]), id > 0 else {
+                    return replyError("ERR Invalid client ID")
+                }
+                ids.append(UInt64(id))
+            }
+            wanted = wanted.filter { ids.contains($0.id.rawValue) }
+        } else if arguments.count == 4 && arguments[2].equalsIgnoringCase("type") {
+            guard let type = ClientType(arguments[3]) else {
+                return replyError("ERR Unknown client type '\(arguments[3].text)'")
+            }
+            wanted = wanted.filter { self.type(of: $0) == type }
+        } else if arguments.count != 2 {
+            return replyError("ERR syntax error")
+        }
+        let text = wanted.map { node.describer.describe($0) + "\n" }.joined()
+        var copy = text
+        copy.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
+    }
+
+    /// What kind of client a connection has.
+    private func type(of connection: ClientConnection) -> ClientType { subscribers.isSubscribed(connection) ? .pubsub : .normal }
+
+    private func clientInfo() {
+        var text = node.describer.describe(connection) + "\n"
+        text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
+    }
+
+    // MARK: kill
+
+    private func clientKill() {
+        if arguments.count == 3 {
+            let address = arguments[2].text
+            guard let victim = clients.all.first(where: { $0.address == address && !$0.isClosing }) else {
+                return replyError("ERR No such client")
+            }
+            kill(victim)
+            return connection.writer.ok()
+        }
+        var filter = KillFilter()
+        if let objection = filter.read(arguments) { return replyError(objection) }
+        if let name = filter.user, machine.users[name: name] == nil {
+            return replyError("ERR No such user '\(String(decoding: name, as: UTF8.self))'")
+        }
+        var killed = 0
+        for victim in clients.ordered where !victim.isClosing {
+            if filter.skipsCaller && victim === connection { continue }
+            if let name = filter.user, name != node.describer.userName(of: victim) { continue }
+            if !filter.matches(victim) || filter.type.map({ $0 != type(of: victim) }) ?? false { continue }
+            kill(victim)
+            killed += 1
+        }
+        connection.writer.integer(killed)
+        if connection.isClosing { clients.didReply(connection) }
+    }
+
+    private func kill(_ victim: ClientConnection) {
+        clients.close(victim, victim === connection ? .afterOutput : .atOnce)
+    }
+}
+
+/// Kinds of clients as CLIENT LIST and CLIENT KILL name them.
+private enum ClientType {
+    case normal, pubsub
+    /// There are none: nodes are no clients of one another.
+    case master, replica
+
+    init?(_ word: ByteView) {
+        if word.equalsIgnoringCase("normal") {
+            self = .normal
+        } else if word.equalsIgnoringCase("pubsub") {
+            self = .pubsub
+        } else if word.equalsIgnoringCase("master") {
+            self = .master
+        } else if word.equalsIgnoringCase("replica") || word.equalsIgnoringCase("slave") {
+            self = .replica
+        } else {
+            return nil
+        }
+    }
+}
+
+/// The conditions of CLIENT KILL; all that are given must hold.
+private struct KillFilter {
+    var id: UInt64?
+    var address: String?
+    var localAddress: String?
+    var type: ClientType?
+    var user: [UInt8]?
+    var skipsCaller = true
+
+    /// Reads the options from argument 2 on; returns the error to reply, or nil.
+    mutating func read(_ arguments: Arguments) -> String? {
+        if arguments.count % 2 != 0 { return "ERR syntax error" }
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let option = arguments[index]
+            let value = arguments[index + 1]
+            if option.equalsIgnoringCase("id") {
+                guard let number = parseInteger(value), number > 0 else { return "ERR client-id should be greater than 0" }
+                id = UInt64(number)
+            } else if option.equalsIgnoringCase("addr") {
+                address = value.text
+            } else if option.equalsIgnoringCase("laddr") {
+                localAddress = value.text
+            } else if option.equalsIgnoringCase("type") {
+                guard let type = ClientType(value) else { return "ERR Unknown client type '\(value.text)'" }
+                self.type = type
+            } else if option.equalsIgnoringCase("user") {
+                user = value.array
+            } else if option.equalsIgnoringCase("skipme") {
+                if value.equalsIgnoringCase("yes") {
+                    skipsCaller = true
+                } else if value.equalsIgnoringCase("no") {
+                    skipsCaller = false
+                } else {
+                    return "ERR syntax error"
+                }
+            } else {
+                return "ERR syntax error"
+            }
+        }
+        return nil
+    }
+
+    func matches(_ connection: ClientConnection) -> Bool {
+        if let id, connection.id.rawValue != id { return false }
+        if let address, connection.address != address { return false }
+        if let localAddress, connection.localAddress != localAddress { return false }
+        return true
+    }
+}

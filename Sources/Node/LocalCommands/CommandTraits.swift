@@ -1,0 +1,59 @@
+import Base
+import Database
+import RESP
+
+/// What a node needs to know about each command, looked up by `Command.index`.
+final class CommandTraits {
+    /// Shown in place of a secret.
+    static let redacted: String = "(redacted)"
+
+    private let table: CommandTable
+    private let locals: [LocalCommand?]
+    private let secretHolders: [Bool]
+
+    init(_ table: CommandTable) {
+        self.table = table
+        locals = LocalCommand.map(table)
+        var holders = [Bool](repeating: false, count: table.indexCount)
+        for command in table.commands.flatMap({ [$0] + $0.subcommands }) {
+            holders[command.index] =
+                command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
+                || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
+        }
+        secretHolders = holders
+    }
+
+    /// Nil for a command that the state machine executes.
+    @inline(__always) func local(_ command: Command) -> LocalCommand? { locals[command.index] }
+
+    /// Whether a command may have a password among its arguments, ends a login, or writes the users to a file.
+    @inline(__always) func mayHoldSecrets(_ index: Int) -> Bool { secretHolders[index] }
+
+    /// The indices of the arguments that are user names and passwords. MONITOR and SLOWLOG don't show them.
+    func secretArguments(_ index: Int, _ arguments: Arguments) -> [Int] {
+        guard mayHoldSecrets(index), case .command(let command) = table.resolve(arguments) else { return [] }
+        func following(_ words: [StaticString], count: Int = 1) -> [Int] {
+            (2..<max(2, arguments.count)).filter { place in
+                (max(1, place - count)..<place).contains { before in words.contains { arguments[before].equalsIgnoringCase($0) } }
+            }
+        }
+        switch (locals[index], command.access) {
+        case (.auth, _): return Array(1..<arguments.count)
+        case (.hello, _): return following(["auth"], count: 2)
+        case (.migrate, _): return (following(["auth"]) + following(["auth2"], count: 2)).ordered()
+        case (.configSet, _), (_, .setParameter):
+            return following(["requirepass", AccessParameters.passwordHash, "masterauth", "masteruser"])
+        case (_, .setUser): return Array(2..<arguments.count)
+        case (_, .once), (_, .dryRun): return wrapsSecrets(command, arguments) ? Array(3..<arguments.count) : []
+        default: return []
+        }
+    }
+
+    /// Whether the command inside KV.ONCE or ACL DRYRUN is one with passwords, whether or not its arguments are valid.
+    func wrapsSecrets(_ command: Command, _ arguments: Arguments) -> Bool {
+        let first: Int = command.access == .once ? 2 : 3
+        guard let outer = table.find(arguments[first]), first + 1 < arguments.count else { return false }
+        let inner: Command = table.find(arguments[first + 1], in: outer) ?? outer
+        return mayHoldSecrets(inner.index) && inner.access != .setParameter && (inner.access != .once || command.access == .once)
+    }
+}

@@ -1,0 +1,132 @@
+import Base
+import Database
+import RESP
+
+/// CONFIG. Parameters that change results are the cluster's: they are set through the log, on every node alike; the rest is
+/// this node's own.
+struct ConfigurationCommands: LocalCommandFamily {
+    let call: LocalCall
+    let recorder: CommandRecorder
+    let writes: WriteSubmitter
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .configGet: configGet()
+        case .configSet: configSet()
+        case .configResetStat: configResetStat()
+        case .configHelp: CommandHelp.reply("CONFIG", Self.configHelp, connection.writer)
+        case .configRewrite where !context.options.server.configurationPath.isEmpty:
+            replyError("ERR kvd never writes its config file: edit it, and restart the node")
+        case .configRewrite: replyError("ERR The server is running without a config file")
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    private func configGet() {
+        connection.mode = connection.mode ?? .standalone
+        var found: [(String, String)] = []
+        for parameter in currentParameters {
+            for name in [parameter.name, parameter.alias].compactMap({ $0 }) {
+                var text = name
+                let isHidden = Self.hiddenParameters.contains(name)
+                let matches = text.withUTF8 { bytes in
+                    let name = ByteView(UnsafeRawBufferPointer(bytes))
+                    return (2..<arguments.count).contains {
+                        isHidden
+                            ? arguments[$0].text.lowercased().utf8.elementsEqual(bytes)
+                            : globMatch(arguments[$0], name, ignoringCase: true)
+                    }
+                }
+                if matches { found.append((name, parameter.value)) }
+            }
+        }
+        let writer = connection.writer
+        writer.map(found.count)
+        for (name, value) in found {
+            writer.bulk(text: name)
+            writer.bulk(text: value)
+        }
+    }
+
+    /// Redis shows these, which are for its own tests, only to who names them.
+    private static let hiddenParameters: Set<String> = ["key-load-delay", "rdb-key-save-delay"]
+
+    /// The parameters with the replicated ones as the state machine has them.
+    private var currentParameters: [ServerConfiguration.Parameter] {
+        context.configuration.parameters.map { parameter in
+            var current = parameter
+            switch parameter.name {
+            case "requirepass": current.value = node.users.known.standard.needsPassword ? CommandTraits.redacted : ""
+            case "protected-mode": current.value = node.users.isProtected ? "yes" : "no"
+            case "aclfile": current.value = context.options.access.filePath ?? ""
+            default: if parameter.isReplicated, let value = machine.parameter(parameter.name) { current.value = value }
+            }
+            return current
+        }
+    }
+
+    /// CONFIG SET: all or nothing. This node's own parameters are set at once; the cluster's go through the log, and then the
+    /// reply comes from there.
+    private func configSet() {
+        if arguments.count % 2 != 0 { return replyError("ERR wrong number of arguments for 'config|set' command") }
+        var changes: [(position: Int, value: String)] = []
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            let name = arguments[index].text
+            guard let position = context.configuration.position(name) else {
+                return replyError("ERR Unknown option or number of arguments for CONFIG SET - '\(name)'")
+            }
+            if changes.contains(where: { $0.position == position }) {
+                return replyError("ERR CONFIG SET failed (possibly related to argument '\(name)') - duplicate parameter")
+            }
+            var normalized = ""
+            if let objection = context.configuration.objection(to: arguments[index + 1], at: position, normalized: &normalized) {
+                return replyError("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(objection)")
+            }
+            if context.configuration.parameters[position].name == "protected-mode",
+                let own = context.options.access.protectedMode,
+                own != (normalized == "yes")
+            {
+                return replyError(
+                    "ERR CONFIG SET failed (possibly related to argument '\(name)') - this node was started with --protected-mode"
+                )
+            }
+            changes.append((position, normalized))
+        }
+        for change in changes { context.configuration.set(change.value, at: change.position) }
+        context.effects.clientsMax = context.configuration.clientsMax
+        for client in node.clients.all { client.parser.limits = context.configuration.requestLimits }
+        let replicated = changes.filter {
+            let parameter = context.configuration.parameters[$0.position]
+            return parameter.isReplicated && !isUnchangedDuringUpgrade(parameter.name, $0.value)
+        }
+        if replicated.isEmpty { return connection.writer.ok() }
+        proposeParameters(replicated.map { (context.configuration.parameters[$0.position].nameInLog, $0.value) })
+    }
+
+    /// Whether a parameter gets the value that it has while a peer still runs a release that can't replicate it. Earlier releases
+    /// accepted that (`maxmemory 0`), so it must not fail during a rolling upgrade.
+    private func isUnchangedDuringUpgrade(_ name: String, _ value: String) -> Bool {
+        guard let version = Array(name.utf8).withView({ ClusterParameter.named($0)?.version }) else { return false }
+        return machine.parameter(name) == value
+            && node.transport.connectedPeers.contains { $0.release.map { $0.newest < version } == true }
+    }
+
+    private func proposeParameters(_ parameters: [(name: String, value: String)]) {
+        let words = ["KV.SET-PARAMETER"] + parameters.flatMap { [$0.name, $0.value] }
+        writes.propose(.command, words: words.map { Array($0.utf8) }, for: connection, database: connection.database)
+    }
+
+    private func configResetStat() {
+        recorder.flush()
+        context.statistics.resetCounters()
+        machine.execution.statistics = DatabaseStatistics()
+        connection.writer.ok()
+    }
+
+    private static let configHelp = [
+        "GET <pattern>", "    Return parameters matching the glob-like <pattern> and their values.",
+        "SET <directive> <value>", "    Set the configuration <directive> to <value>.",
+        "RESETSTAT", "    Reset statistics reported by the INFO command.",
+        "REWRITE", "    Rewrite the configuration file; nodes have none.",
+    ]
+}

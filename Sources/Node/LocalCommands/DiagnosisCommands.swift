@@ -1,0 +1,204 @@
+import Base
+import Database
+import RESP
+
+/// SLOWLOG and LATENCY, about this node's own clients.
+struct DiagnosisCommands: LocalCommandFamily {
+    let call: LocalCall
+    let recorder: CommandRecorder
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .slowLogGet: slowLogGet()
+        case .latencyDoctor: latencyDoctor()
+        case .latencyGraph: latencyGraph()
+        case .latencyHistogram: latencyHistogram()
+        case .latencyHistory: latencyHistory()
+        case .latencyLatest: latencyLatest()
+        case .latencyReset: latencyReset()
+        case .slowLogLength: connection.writer.integer(recorder.slowLog.items.count)
+        case .slowLogReset:
+            recorder.resetSlowLog()
+            connection.writer.ok()
+        case .slowLogHelp: CommandHelp.reply("SLOWLOG", Self.slowLogHelp, connection.writer)
+        case .latencyHelp: CommandHelp.reply("LATENCY", Self.latencyHelp, connection.writer)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    // MARK: SLOWLOG
+
+    private func slowLogGet() {
+        var wanted: Int64 = 10
+        if arguments.count > 2 {
+            guard arguments.count == 3, let count = parseInteger(arguments[2]), count >= -1 else {
+                return replyError("ERR count should be greater than or equal to -1")
+            }
+            wanted = count == -1 ? Int64.max : count
+        }
+        let count = Int(min(wanted, Int64(recorder.slowLog.items.count)))
+        let writer = connection.writer
+        writer.array(count)
+        for back in 0..<count {
+            let item = recorder.slowLog.items[recorder.slowLog.items.count - 1 - back]
+            writer.array(6)
+            writer.integer(item.id)
+            writer.integer(item.seconds)
+            writer.integer(item.microseconds)
+            writer.array(item.words.count)
+            for word in item.words { word.withView { writer.bulk($0) } }
+            writer.bulk(text: item.address)
+            item.name.withView { writer.bulk($0) }
+        }
+    }
+
+    static let slowLogHelp = [
+        "GET [<count>]", "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
+        "    Entries are made of:", "    id, timestamp, time in microseconds from taking to answering, arguments array,",
+        "    client IP and port, client name",
+        "LEN", "    Return the length of the slowlog.",
+        "RESET", "    Reset the slowlog.",
+    ]
+
+    // MARK: LATENCY
+
+    private func latencyLatest() {
+        let writer = connection.writer
+        writer.array(recorder.latencies.events.count)
+        for event in recorder.latencies.events {
+            writer.array(4)
+            writer.bulk(text: event.name)
+            writer.integer(event.samples.last?.seconds ?? 0)
+            writer.integer(event.samples.last?.milliseconds ?? 0)
+            writer.integer(event.longest)
+        }
+    }
+
+    private func latencyHistory() {
+        let samples = recorder.latencies.event(arguments[2])?.samples ?? []
+        connection.writer.array(samples.count)
+        for sample in samples {
+            connection.writer.array(2)
+            connection.writer.integer(sample.seconds)
+            connection.writer.integer(sample.milliseconds)
+        }
+    }
+
+    private func latencyReset() {
+        connection.writer.integer(recorder.resetLatencies((2..<arguments.count).map { arguments[$0] }))
+    }
+
+    /// The samples as columns of a drawing, newest at the right, with their age below.
+    private func latencyGraph() {
+        guard let event = recorder.latencies.event(arguments[2]) else {
+            return replyError("ERR No samples available for event '\(arguments[2].text)'")
+        }
+        let present = context.now.wall.milliseconds / 1000
+        let highest = event.samples.map(\.milliseconds).max() ?? 0
+        let lowest = event.samples.map(\.milliseconds).min() ?? 0
+        let marks = ["_", "o", "#"]
+        var text = "\(event.name) - high \(highest) ms, low \(lowest) ms (all time high \(event.longest) ms)\n"
+        text += String(repeating: "-", count: 80) + "\n"
+        for row in stride(from: 3, through: 0, by: -1) {
+            for sample in event.samples {
+                // Twelve steps: four rows of three marks.
+                let step = highest == lowest ? 11 : Int((sample.milliseconds - lowest) * 11 / (highest - lowest))
+                text += step / 3 == row ? marks[step % 3] : step / 3 > row ? "|" : " "
+            }
+            text += "\n"
+        }
+        let ages = event.samples.map { LatencyMonitor.age(present - $0.seconds) }
+        for line in 0..<(ages.map(\.count).max() ?? 0) {
+            text += "\n" + ages.map { $0.count > line ? String(Array($0)[line]) : " " }.joined()
+        }
+        reply(text + "\n")
+    }
+
+    private func latencyDoctor() {
+        if context.configuration.latencyThreshold == nil {
+            return reply(
+                "The latency monitor is off on this node. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n")
+        }
+        if recorder.latencies.events.isEmpty {
+            return reply("No delays were seen since the monitor was turned on or reset.\n")
+        }
+        var text = ""
+        for event in recorder.latencies.events {
+            let sum = event.samples.reduce(0) { $0 + $1.milliseconds }
+            let mean = sum / Int64(max(event.samples.count, 1))
+            text += "\(event.name): \(event.samples.count) delays (mean \(mean) ms, longest \(event.longest) ms). "
+            text +=
+                event.name == "log-write"
+                ? "The disk took long to make the log durable: other work on it, or a slow disk.\n"
+                : "A command waited for the log, for other commands or for itself: see SLOWLOG GET, and KV.STATUS for the log.\n"
+        }
+        reply(text)
+    }
+
+    /// LATENCY HISTOGRAM: how many calls took up to so many microseconds, at powers of two.
+    private func latencyHistogram() {
+        recorder.flush()
+        var wanted: [NodeStatistics.CommandCount] = []
+        if arguments.count == 2 {
+            wanted = context.statistics.commandCounts
+        } else {
+            for index in 2..<arguments.count {
+                guard let command = CommandIntrospection.find(arguments[index], node.replica.table) else { continue }
+                for one in [command] + command.subcommands { wanted.append(context.statistics.commandCounts[one.index]) }
+            }
+        }
+        let shown = wanted.filter { $0.times != nil }
+        let writer = connection.writer
+        writer.map(shown.count)
+        for command in shown {
+            guard let times = command.times else { continue }
+            writer.bulk(text: command.name)
+            writer.map(2)
+            writer.bulk("calls")
+            writer.integer(Int64(times.count))
+            writer.bulk("histogram_usec")
+            let steps = LatencyMonitor.cumulative(times)
+            writer.map(steps.count)
+            for (microseconds, count) in steps {
+                writer.integer(microseconds)
+                writer.integer(count)
+            }
+        }
+    }
+
+    static let latencyHelp = [
+        "DOCTOR", "    Return a human readable latency analysis report.",
+        "GRAPH <event>", "    Return an ASCII latency graph for the <event> class.",
+        "HISTORY <event>", "    Return time-latency samples for the <event> class.",
+        "LATEST", "    Return the latest latency samples for all events.",
+        "RESET [<event> ...]", "    Reset latency data of one or more <event> classes.",
+        "    (default: reset all data for all event classes)",
+        "HISTOGRAM [COMMAND ...]", "    Return a cumulative distribution of commands' times from taking to answering.",
+    ]
+}
+
+extension LatencyMonitor {
+    /// "5s", "12m", "3h", "2d".
+    static func age(_ seconds: Int64) -> String {
+        switch max(seconds, 0) {
+        case ..<60: "\(max(seconds, 0))s"
+        case ..<3600: "\(seconds / 60)m"
+        case ..<86_400: "\(seconds / 3600)h"
+        default: "\(seconds / 86_400)d"
+        }
+    }
+
+    /// Upper ends in microseconds (powers of two, from 1) with the number of times up to them, where that number grows.
+    static func cumulative(_ times: DurationHistogram) -> [(microseconds: Int64, count: Int64)] {
+        var result: [(microseconds: Int64, count: Int64)] = []
+        var before: UInt64 = 0
+        for exponent in 0..<43 {
+            let end = UInt64(1) << UInt64(exponent)
+            let count = times.count(upTo: Nanoseconds(end * 1024 - 1))
+            if count > before { result.append((Int64(end * 1024 / 1000), Int64(count))) }
+            before = count
+            if count == times.count { break }
+        }
+        return result
+    }
+}

@@ -1,0 +1,35 @@
+import Base
+import Database
+import RESP
+
+/// INFO. Every figure is this node's own and true; what does not exist here is not shown, except fields that clients parse and
+/// whose true value is a constant. What there is stands in `FigureSection`.
+struct InfoCommand: LocalCommandFamily {
+    let call: LocalCall
+    let recorder: CommandRecorder
+
+    func info() {
+        let usual = FigureSection.all.filter { $0.shownBy == .all }.map(\.name)
+        var wanted: [String] = []
+        for index in 1..<arguments.count {
+            let name = arguments[index].text.lowercased()
+            switch name {
+            case "default": wanted += usual
+            case "all", "everything": wanted += FigureSection.all.filter { $0.shownBy != .name }.map(\.name)
+            default: wanted.append(name)
+            }
+        }
+        if arguments.count == 1 { wanted = usual }
+        connection.mode = connection.mode ?? (wanted == ["sentinel"] ? .sentinel : .standalone)
+        recorder.flush()
+        recorder.sampleActivity()
+        let source = FigureSource(node, for: connection)
+        var text = ""
+        for section in FigureSection.all where wanted.contains(section.name) {
+            if !text.isEmpty { text += "\r\n" }
+            text += "# \(section.title)\r\n"
+            for figure in section.figures { figure.forEachField(source) { text += "\($0):\($1)\r\n" } }
+        }
+        text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
+    }
+}

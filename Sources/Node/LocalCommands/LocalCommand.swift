@@ -1,0 +1,126 @@
+import Base
+import Database
+import RESP
+
+/// The commands that a node answers itself, by their full names in the command table.
+enum LocalCommand: String, CaseIterable {
+    case multi, exec, discard
+    case ping, echo, select, auth, hello, reset, quit, info, role, wait, waitaof, command, monitor, shutdown
+    case commandCount = "command|count"
+    case commandInfo = "command|info"
+    case commandDocs = "command|docs"
+    case commandList = "command|list"
+    case commandGetKeys = "command|getkeys"
+    case commandGetKeysAndFlags = "command|getkeysandflags"
+    case commandHelp = "command|help"
+    case clientID = "client|id"
+    case clientGetName = "client|getname"
+    case clientSetName = "client|setname"
+    case clientSetInfo = "client|setinfo"
+    case clientInfo = "client|info"
+    case clientList = "client|list"
+    case clientKill = "client|kill"
+    case clientReply = "client|reply"
+    case clientNoEvict = "client|no-evict"
+    case clientNoTouch = "client|no-touch"
+    case clientPause = "client|pause"
+    case clientUnpause = "client|unpause"
+    case clientGetRedirection = "client|getredir"
+    case clientTracking = "client|tracking"
+    case clientTrackingInfo = "client|trackinginfo"
+    case clientCaching = "client|caching"
+    case clientHelp = "client|help"
+    case configGet = "config|get"
+    case configSet = "config|set"
+    case configResetStat = "config|resetstat"
+    case configHelp = "config|help"
+    case configRewrite = "config|rewrite"
+    case debugSleep = "debug|sleep"
+    case debugReload = "debug|reload"
+    case debugHelp = "debug|help"
+    case slowLogGet = "slowlog|get"
+    case slowLogLength = "slowlog|len"
+    case slowLogReset = "slowlog|reset"
+    case slowLogHelp = "slowlog|help"
+    case latencyDoctor = "latency|doctor"
+    case latencyGraph = "latency|graph"
+    case latencyHelp = "latency|help"
+    case latencyHistogram = "latency|histogram"
+    case latencyHistory = "latency|history"
+    case latencyLatest = "latency|latest"
+    case latencyReset = "latency|reset"
+    case memoryDoctor = "memory|doctor"
+    case memoryHelp = "memory|help"
+    case memoryAllocator = "memory|malloc-stats"
+    case memoryPurge = "memory|purge"
+    case memoryStats = "memory|stats"
+    case lolwut
+    case save, bgsave, lastsave, bgrewriteaof
+    case failover, psync, replconf, replicaof, slaveof, sync
+    case migrate, asking, readonly, readwrite
+    case clusterFailureReports = "cluster|count-failure-reports"
+    case clusterHelp = "cluster|help"
+    case clusterInfo = "cluster|info"
+    case clusterKeySlot = "cluster|keyslot"
+    case clusterLinks = "cluster|links"
+    case clusterMyID = "cluster|myid"
+    case clusterMyShardID = "cluster|myshardid"
+    case clusterNodes = "cluster|nodes"
+    case clusterReplicas = "cluster|replicas"
+    case clusterShards = "cluster|shards"
+    case clusterSlaves = "cluster|slaves"
+    case clusterSlots = "cluster|slots"
+    case sentinelQuorum = "sentinel|ckquorum"
+    case sentinelAddress = "sentinel|get-master-addr-by-name"
+    case sentinelHelp = "sentinel|help"
+    case sentinelMaster = "sentinel|master"
+    case sentinelMasters = "sentinel|masters"
+    case sentinelMyID = "sentinel|myid"
+    case sentinelReplicas = "sentinel|replicas"
+    case sentinelPeers = "sentinel|sentinels"
+    case sentinelSlaves = "sentinel|slaves"
+    case moduleList = "module|list"
+    case moduleLoad = "module|load"
+    case moduleLoadWithParameters = "module|loadex"
+    case moduleUnload = "module|unload"
+    case moduleHelp = "module|help"
+    case aclCategories = "acl|cat"
+    case aclGeneratePassword = "acl|genpass"
+    case aclHelp = "acl|help"
+    case aclLoad = "acl|load"
+    case aclLog = "acl|log"
+    case aclSave = "acl|save"
+    case aclWhoAmI = "acl|whoami"
+    case memberAdd = "kv.member|add"
+    case memberHelp = "kv.member|help"
+    case memberList = "kv.member|list"
+    case memberRemove = "kv.member|remove"
+    case kvStatus = "kv.status"
+    case kvTransferLeader = "kv.transfer-leader"
+    case snapshotTake = "kv.snapshot|take"
+    case snapshotStatus = "kv.snapshot|status"
+    case snapshotList = "kv.snapshot|list"
+    case snapshotAbort = "kv.snapshot|abort"
+    case snapshotFetch = "kv.snapshot|fetch"
+    case snapshotRemove = "kv.snapshot|remove"
+    case snapshotHelp = "kv.snapshot|help"
+
+    /// Whether its reply comes in a later turn, which a transaction can't wait for.
+    var repliesLater: Bool {
+        switch self {
+        case .debugSleep, .debugReload, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
+        default: false
+        }
+    }
+
+    /// For each `Command.index` of `table`: which local command it is.
+    static func map(_ table: CommandTable) -> [LocalCommand?] {
+        var map = [LocalCommand?](repeating: nil, count: table.indexCount)
+        for command in table.commands {
+            for one in [command] + command.subcommands where one.scope == .local {
+                map[one.index] = LocalCommand(rawValue: one.fullName)
+            }
+        }
+        return map
+    }
+}

@@ -1,0 +1,173 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// KV.MEMBER: who is in the cluster, and changes of it (`Raft+Membership`).
+struct MemberCommands: LocalCommandFamily {
+    let call: LocalCall
+    let replica: Replica
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .memberAdd: memberAdd()
+        case .memberList: memberList()
+        case .memberRemove: memberRemove()
+        case .memberHelp: CommandHelp.reply("KV.MEMBER", Self.memberHelp, connection.writer)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    /// KV.MEMBER LIST: of each member, in order of id: id, state, peer address, client address, its release and the newest
+    /// version of a cluster that this knows, whether it leads, is linked, and how many entries it lacks.
+    /// What is not committed yet shows in the state: `joining` and `leaving`.
+    private func memberList() {
+        let certain = raft.configuration(at: raft.commitIndex)
+        let newest = raft.configuration
+        let members = Set(certain.members + newest.members).ordered()
+        let writer = connection.writer
+        writer.array(members.count)
+        for member in members {
+            let peer: Peer? = node.transport[member]
+            let client: ClientAddress? = peer?.clientAddress(seenFrom: connection.localAddress)
+            let progress = raft.peers.first { $0.peer == member }
+            let matched = member == node.id ? raft.durableIndex : progress?.matchIndex
+            writer.map(9)
+            write("id", Int64(member.rawValue), writer)
+            write("state", Self.state(of: member, certain, newest, isReturning: progress?.isReturning ?? false), writer)
+            write("address", node.membership.address(of: member), writer)
+            write("client", member == node.id ? connection.localAddress : client?.text ?? "", writer)
+            let release = member == node.id ? context.options.release : peer?.release
+            write("release", release?.name ?? "", writer)
+            write("knows", Int64(release?.newest.rawValue ?? 0), writer)
+            write("leads", raft.leader == member ? 1 : 0, writer)
+            write("linked", member == node.id || node.transport.openLink(to: member) != nil ? 1 : 0, writer)
+            // Who does not lead can't know it.
+            let lacks = matched.map { Int64(raft.lastIndex.rawValue - min(raft.lastIndex, $0).rawValue) }
+            write("lacks", raft.role == .leader ? lacks ?? -1 : -1, writer)
+        }
+    }
+
+    private static func state(
+        of member: NodeID, _ certain: Configuration, _ newest: Configuration, isReturning: Bool
+    ) -> String {
+        if !certain.members.contains(member) { return "joining" }
+        if !newest.members.contains(member) { return "leaving" }
+        if certain.learners.contains(member) { return "learning" }
+        return isReturning ? "returning" : "voting"
+    }
+
+    private func write(_ name: String, _ value: String, _ writer: ReplyWriter) {
+        writer.bulk(text: name)
+        writer.bulk(text: value)
+    }
+
+    private func write(_ name: String, _ value: Int64, _ writer: ReplyWriter) {
+        writer.bulk(text: name)
+        writer.integer(value)
+    }
+
+    /// KV.MEMBER ADD address: answered with the new node's id when the change is in the leader's log. It is certain when LIST says `learning`.
+    private func memberAdd() {
+        let address = arguments[2]
+        guard isPeerAddress(address) else {
+            return replyError(
+                "ERR the address of a member is where other nodes reach it, as host:port, and has at most 255 letters"
+            )
+        }
+        if let member = member(takingClientsAt: address.text) {
+            return replyError(
+                "ERR node \(member) takes clients at this address; give the new node's peer address (its --peer-listen)")
+        }
+        if change(.add(address: address.text)) {
+            connection.writer.integer(Int64(raft.configuration.newestID.rawValue))
+        }
+    }
+
+    /// KV.MEMBER REMOVE node: answered when the change is in the leader's log. It is certain when LIST does not have the node any more.
+    private func memberRemove() {
+        guard let number = parseInteger(arguments[2]), number > 0, number <= Int64(UInt32.max) else {
+            return replyError("ERR no such node in this cluster")
+        }
+        if change(.remove(NodeID(UInt32(number)))) { connection.writer.ok() }
+    }
+
+    /// As far as the texts show it: names are not looked up here.
+    private func member(takingClientsAt text: String) -> NodeID? {
+        guard let wanted = ClientAddress(text: text) else { return nil }
+        let own = ClientAddress(host: context.options.server.clientAddress, port: context.options.server.clientPort)
+        return raft.configuration.members.first { member in
+            guard var client = member == node.id ? own : node.transport[member]?.clientAddress else {
+                return false
+            }
+            if ClientAddress.isAny(client.host) { client.host = ClientAddress.host(of: node.membership.address(of: member)) }
+            return client == wanted
+        }
+    }
+
+    private func isPeerAddress(_ text: ByteView) -> Bool {
+        let bytes = text.array
+        guard bytes.count <= Configuration.addressBytesMax, let colon = bytes.lastIndex(of: UInt8(ascii: ":")), colon > 0,
+            !["0.0.0.0", "[::]", "*"].contains(String(decoding: bytes[..<colon], as: UTF8.self)),
+            let port = UInt16(String(decoding: bytes[(colon + 1)...], as: UTF8.self)), port > 0
+        else { return false }
+        return bytes.allSatisfy { $0 > 0x20 && $0 < 0x7F }
+    }
+
+    /// Begins a change; false when the client was told why not.
+    private func change(_ change: MembershipChange) -> Bool {
+        var known: [NodeID: String] = [:]
+        for member in raft.configuration.members { known[member] = node.membership.address(of: member) }
+        switch replica.changeMembers(change, addresses: known) {
+        case .appended:
+            context.log(.notice, "\(Self.text(change)), as asked by \(connection.address)")
+            context.isTurnWanted = true
+            return true
+        case .notLeader(let hint):
+            replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
+        case .busy:
+            replyError("TRYAGAIN an earlier change of the members, or the election, is not finished yet")
+        case .leads: handOver()
+        case .unknown: replyError("ERR no such node in this cluster")
+        case .taken(let member): replyError("ERR node \(member) has this address already")
+        case .full: replyError("ERR a cluster has at most \(Configuration.membersMax) members: remove one first")
+        case .lastVoter: replyError("ERR the last node that votes can't be removed")
+        case .standstill(let silent):
+            let names = silent.map { "node \($0)" }.joined(separator: " and ")
+            replyError(
+                "ERR without \(names), which can't be counted on now, the changed cluster would have no majority: start it, or remove it first"
+            )
+        }
+        return false
+    }
+
+    /// A leader does not remove itself: the next one does.
+    private func handOver() {
+        switch replica.transferLeadership(to: nil) {
+        case .started(let successor):
+            context.log(
+                .notice, "handing leadership to node \(successor), which is to remove this one, as asked by \(connection.address)"
+            )
+            context.isTurnWanted = true
+            replyError("TRYAGAIN the node leads and hands the leadership to node \(successor): ask that one")
+        case .alreadyInProgress, .notLeader:
+            replyError("TRYAGAIN the node hands the leadership on: ask the next leader")
+        case .noCandidate:
+            replyError("ERR the node leads, and no other one is connected and up to date that could take over")
+        }
+    }
+
+    private static func text(_ change: MembershipChange) -> String {
+        switch change {
+        case .add(let address): "a node at \(address) is added"
+        case .promote(let node): "node \(node) gets a vote"
+        case .remove(let node): "node \(node) is removed"
+        }
+    }
+
+    static let memberHelp = [
+        "ADD <host:port>", "    Add a node that other nodes reach there; returns its id.",
+        "LIST", "    Return the members of the cluster.",
+        "REMOVE <node>", "    Remove a node for good.",
+    ]
+}

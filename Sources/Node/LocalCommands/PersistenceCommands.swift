@@ -1,0 +1,67 @@
+import Base
+import Database
+import RESP
+import Storage
+
+/// SAVE, BGSAVE and LASTSAVE, in terms of this node's state files. Nothing depends on them: every acknowledged write is in the log.
+/// What they are good for is a shorter log, and so a quicker start.
+struct PersistenceCommands: LocalCommandFamily {
+    let call: LocalCall
+    let store: StateFileStore
+    let saver: StateFileSaver
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .save: save()
+        case .bgsave: backgroundSave()
+        case .bgrewriteaof: rewriteLog()
+        case .lastsave: connection.writer.integer(node.lastSaveSeconds)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    /// Answers when a state file of everything applied by now is durable. Only this connection waits.
+    private func save() {
+        if store.writing != nil || store.isWanted {
+            return replyError("ERR Background save already in progress")
+        }
+        if !store.hasUnsavedEntries {
+            saver.noteSaved(at: context.now.wall)
+            return connection.writer.ok()
+        }
+        connection.waiting = .stateFile
+        saver.save(for: connection.id)
+    }
+
+    /// Begins a state file.
+    private func backgroundSave() {
+        let isScheduled = arguments.count == 2 && arguments[1].equalsIgnoringCase("schedule")
+        if arguments.count > 2 || (arguments.count == 2 && !isScheduled) { return replyError("ERR syntax error") }
+        if store.writing != nil || store.isWanted {
+            if !isScheduled { return replyError("ERR Background save already in progress") }
+            store.isWanted = true
+            return reply("Background saving scheduled")
+        }
+        beginStateFile()
+        connection.writer.simple("Background saving started")
+    }
+
+    /// BGREWRITEAOF: what shortens a log here is a state file.
+    private func rewriteLog() {
+        if store.writing != nil || store.isWanted {
+            store.isWanted = true
+            return connection.writer.simple("Background append only file rewriting scheduled")
+        }
+        beginStateFile()
+        connection.writer.simple("Background append only file rewriting started")
+    }
+
+    /// Begins a state file, where there is something that the newest one does not have.
+    private func beginStateFile() {
+        if store.hasUnsavedEntries {
+            store.requestFile()
+        } else {
+            saver.noteSaved(at: context.now.wall)
+        }
+    }
+}

@@ -1,0 +1,183 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// CLUSTER, as clients of Redis Cluster ask it: one shard has all slots, and every node serves it (`NodeView.servingNodes`). What would divide keys or change the
+/// nodes is not there.
+struct RedisClusterCommands: LocalCommandFamily {
+    let call: LocalCall
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .clusterHelp: return CommandHelp.reply("CLUSTER", Self.redisClusterHelp, connection.writer)
+        case .clusterKeySlot: return connection.writer.integer(KeySlot.of(arguments[2]))
+        default: break
+        }
+        if let objection = objectionToCluster(local) { return replyError(objection) }
+        switch local {
+        case .clusterInfo: clusterInfo()
+        case .clusterMyID: connection.writer.bulk(text: self.node.name(of: self.node.id))
+        case .clusterMyShardID: connection.writer.bulk(text: shardName)
+        case .clusterLinks: clusterLinks()
+        case .clusterFailureReports: countFailureReports()
+        case .clusterReplicas, .clusterSlaves: clusterReplicas()
+        default:
+            // A client that can't be served here is to ask another node.
+            let nodes = node.replica.isRefusingCommands ? [] : self.node.servingNodes(for: connection)
+            if nodes.isEmpty { return replyError("CLUSTERDOWN this node knows no leader: ask another one") }
+            switch local {
+            case .clusterSlots: clusterSlots(nodes)
+            case .clusterShards: clusterShards(nodes)
+            default:
+                var text = nodes.indices.map { line(nodes, $0) + "\n" }.joined()
+                text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
+            }
+        }
+    }
+
+    /// Why a connection is told that there is no cluster: its client has what a Cluster has not, another database than 0, or asked first what the server is,
+    /// and heard that it is alone. Maps of slots are always given: clients of Cluster ask for them on any of their connections.
+    private func objectionToCluster(_ local: LocalCommand) -> String? {
+        let disabled = "ERR This instance has cluster support disabled"
+        if connection.database != 0 { return disabled + " for a connection with another database than 0" }
+        if connection.mode == .standalone && (local == .clusterNodes || local == .clusterInfo) {
+            return disabled + " for a connection that has asked INFO or CONFIG before: open a new one"
+        }
+        return nil
+    }
+
+    /// 40 hexadecimal digits that name all nodes together.
+    private var shardName: String { "\(context.options.clusterID)" + String(repeating: "0", count: 8) }
+
+    private func clusterInfo() {
+        let slots = node.replica.isRefusingCommands ? 0 : KeySlot.count
+        let fields: [(String, String)] = [
+            ("cluster_state", node.replica.isRefusingCommands ? "fail" : "ok"), ("cluster_slots_assigned", "\(KeySlot.count)"),
+            ("cluster_slots_ok", "\(slots)"), ("cluster_slots_pfail", "0"), ("cluster_slots_fail", "\(KeySlot.count - slots)"),
+            ("cluster_known_nodes", "\(raft.configuration.members.count)"), ("cluster_size", "1"),
+            ("cluster_current_epoch", "\(raft.term)"), ("cluster_my_epoch", "\(raft.term)"),
+            ("cluster_stats_messages_sent", "\(context.statistics.peerFramesOut)"),
+            ("cluster_stats_messages_received", "\(context.statistics.peerFramesIn)"),
+        ]
+        var text = fields.map { "\($0.0):\($0.1)\r\n" }.joined()
+        text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
+    }
+
+    private func clusterSlots(_ nodes: [NodeView.ServingNode]) {
+        let writer = connection.writer
+        writer.array(1)
+        writer.array(2 + nodes.count)
+        writer.integer(0)
+        writer.integer(KeySlot.count - 1)
+        for node in nodes {
+            writer.array(4)
+            writer.bulk(text: node.address.host)
+            writer.integer(Int64(node.address.port))
+            writer.bulk(text: self.node.name(of: node.id))
+            writer.map(0)
+        }
+    }
+
+    private func clusterShards(_ nodes: [NodeView.ServingNode]) {
+        let writer = connection.writer
+        writer.array(1)
+        writer.map(2)
+        writer.bulk("slots")
+        writer.array(2)
+        writer.integer(0)
+        writer.integer(KeySlot.count - 1)
+        writer.bulk("nodes")
+        writer.array(nodes.count)
+        for (index, node) in nodes.enumerated() {
+            writer.map(7)
+            for (field, value) in [
+                ("id", self.node.name(of: node.id)), ("ip", node.address.host), ("endpoint", node.address.host),
+            ] {
+                writer.bulk(text: field)
+                writer.bulk(text: value)
+            }
+            writer.bulk("port")
+            writer.integer(Int64(node.address.port))
+            writer.bulk("role")
+            writer.bulk(index == 0 ? "master" : "replica")
+            writer.bulk("replication-offset")
+            writer.integer(Int64((node.offset ?? .zero).rawValue))
+            writer.bulk("health")
+            writer.bulk("online")
+        }
+    }
+
+    /// A node as CLUSTER NODES has it: name, address@port of the nodes, flags, master, last ping and pong, epoch, link, slots.
+    private func line(_ nodes: [NodeView.ServingNode], _ index: Int) -> String {
+        let node = nodes[index]
+        let peerPort = ClientAddress(text: self.node.membership.address(of: node.id))?.port ?? 0
+        let flags = (node.id == self.node.id ? "myself," : "") + (index == 0 ? "master" : "slave")
+        let silence = self.node.transport.openLink(to: node.id).map { (context.now.instant - $0.heardAt).rawValue / 1_000_000 }
+        let heard = silence.map { max(0, context.now.wall.milliseconds - Int64($0)) } ?? 0
+        return "\(self.node.name(of: node.id)) \(node.address.host):\(node.address.port)@\(peerPort) \(flags) "
+            + "\(index == 0 ? "-" : self.node.name(of: nodes[0].id)) 0 \(heard) \(raft.term) connected"
+            + (index == 0 ? " 0-\(KeySlot.count - 1)" : "")
+    }
+
+    /// The member that an argument names; nil when the client was told that there is none.
+    private func memberNamed() -> NodeID? {
+        let wanted = arguments[2].text.lowercased()
+        if let node = raft.configuration.members.first(where: { self.node.name(of: $0) == wanted }) { return node }
+        replyError("ERR Unknown node \(arguments[2].text.prefix(40))")
+        return nil
+    }
+
+    private func clusterReplicas() {
+        guard let node = memberNamed() else { return }
+        let nodes = self.node.servingNodes(for: connection)
+        if node != nodes.first?.id { return replyError("ERR The specified node is not a master") }
+        connection.writer.array(nodes.count - 1)
+        for index in nodes.indices.dropFirst() { connection.writer.bulk(text: line(nodes, index)) }
+    }
+
+    /// Counts the nodes at hand that say they have no link with a node.
+    private func countFailureReports() {
+        guard let node = memberNamed() else { return }
+        let reports = self.node.transport.connectedPeers.count {
+            $0.id != node && !$0.connectedTo.contains(node) && node != self.node.id
+        }
+        connection.writer.integer(reports)
+    }
+
+    private func clusterLinks() {
+        let open = node.transport.orderedLinks.filter { $0.isOpen && $0.peer != nil }
+        let writer = connection.writer
+        writer.array(open.count)
+        for link in open {
+            writer.map(6)
+            writer.bulk("direction")
+            writer.bulk(link.isDialled ? "to" : "from")
+            writer.bulk("node")
+            writer.bulk(text: link.peer.map(node.name(of:)) ?? "")
+            writer.bulk("create-time")
+            writer.integer(context.now.wall.milliseconds - Int64((context.now.instant - link.openedAt).rawValue / 1_000_000))
+            writer.bulk("events")
+            writer.bulk("rw")
+            writer.bulk("send-buffer-allocated")
+            writer.integer(Int64(link.output.capacity))
+            writer.bulk("send-buffer-used")
+            writer.integer(Int64(link.output.count))
+        }
+    }
+
+    private static let redisClusterHelp = [
+        "COUNT-FAILURE-REPORTS <node-id>", "    Count the nodes that have no link with <node-id>.",
+        "COUNTKEYSINSLOT <slot>", "    Count the keys in <slot>.",
+        "GETKEYSINSLOT <slot> <count>", "    Return up to <count> keys in <slot>.",
+        "INFO", "    Return the state of the cluster.",
+        "KEYSLOT <key>", "    Return the hash slot of <key>.",
+        "LINKS", "    List the connections with the other nodes.",
+        "MYID", "    Return the name of this node.",
+        "MYSHARDID", "    Return the name of the one shard.",
+        "NODES", "    List the nodes that take clients, as lines.",
+        "REPLICAS <node-id>", "    List the replicas of <node-id>, as lines.",
+        "SHARDS", "    List the one shard with its nodes.",
+        "SLOTS", "    List the one range of slots with its nodes.",
+    ]
+}

@@ -1,0 +1,120 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// MEMORY, LOLWUT, and the commands of Redis's replication, which are refused.
+struct ServerCommands: LocalCommandFamily {
+    let call: LocalCall
+    let shutdown: Shutdown
+
+    func run(_ local: LocalCommand) {
+        switch local {
+        case .memoryDoctor: memoryDoctor()
+        case .memoryPurge: memoryPurge()
+        case .memoryStats: memoryStats()
+        case .lolwut: lolwut()
+        case .memoryHelp: CommandHelp.reply("MEMORY", Self.memoryHelp, connection.writer)
+        case .memoryAllocator: reply("Stats not supported for the current allocator")
+        case .shutdown: shutDown()
+        case .migrate, .moduleLoad, .moduleLoadWithParameters, .moduleUnload: refuse(local)
+        case .moduleList: connection.writer.array(0)
+        case .moduleHelp:
+            CommandHelp.reply("MODULE", ["LIST", "    Return a list of loaded modules: there are none."], connection.writer)
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    // MARK: MEMORY
+
+    private func memoryStats() {
+        FigureReply.memory.write(FigureSource(node, for: connection), to: connection.writer)
+    }
+
+    private func memoryDoctor() {
+        let used = machine.usedMemory
+        let resident = context.driverStatistics.residentBytes
+        if used < 5 << 20 {
+            return reply("This node uses little memory: there is nothing to say about it yet.\n")
+        }
+        var text = ""
+        if resident > used * 2 + (512 << 20) {
+            text +=
+                "The process occupies \(resident >> 20) MiB for \(used >> 20) MiB of data: memory that was freed and not given back yet, "
+                + "or the cache of the log for nodes that lag (KV.STATUS).\n"
+        }
+        if let worst = node.clients.all.max(by: { $0.output.count < $1.output.count }), worst.output.count > 32 << 20 {
+            text +=
+                "Client \(worst.address) has \(worst.output.count >> 20) MiB of replies waiting for it: it reads too slowly.\n"
+        }
+        reply(text.isEmpty ? "Nothing is wrong with this node's memory.\n" : text)
+    }
+
+    /// Entries that one MEMORY PURGE frees at most, so that the node's heartbeats are not late.
+    private static let purgedMax = 200_000
+
+    /// Frees what was dropped, which otherwise is freed in steps.
+    private func memoryPurge() {
+        machine.freeDropped(budget: Self.purgedMax)
+        connection.writer.ok()
+    }
+
+    static let memoryHelp = [
+        "DOCTOR", "    Return memory problems reports.",
+        "MALLOC-STATS", "    Return internal statistics report from the memory allocator.",
+        "PURGE", "    Free memory of dropped data at once.",
+        "STATS", "    Return information about the memory usage of the server.",
+        "USAGE <key> [SAMPLES <count>]", "    Return memory in bytes used by <key> and its value.",
+    ]
+
+    // MARK: others
+
+    /// What needs something that a node does not have: other servers that it speaks to, or code loaded at run time.
+    private func refuse(_ local: LocalCommand) {
+        if local == .migrate {
+            return replyError(
+                "ERR MIGRATE is not supported: a node speaks only to the nodes of its cluster; DUMP and RESTORE move a value, 'kvctl export' and 'kvctl import' all of them"
+            )
+        }
+        replyError("ERR MODULE is not supported: a node loads no code; every node has to apply the same commands")
+    }
+
+    /// SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]: ends this node as SIGTERM does. What was acknowledged is in the log of a
+    /// majority, so there is nothing to save or to lose, whatever the options. No reply comes but for an error.
+    private func shutDown() {
+        var seen: [String] = []
+        for index in 1..<arguments.count {
+            let word = arguments[index].text.lowercased()
+            guard ["nosave", "save", "now", "force", "abort"].contains(word) else {
+                return replyError("ERR syntax error")
+            }
+            if !seen.contains(word) { seen.append(word) }
+        }
+        if seen.contains("nosave") && seen.contains("save") || seen.contains("abort") && seen.count > 1 {
+            return replyError("ERR syntax error")
+        }
+        // A node that is stopping takes no commands any more, so this one came before.
+        if seen.contains("abort") { return replyError("ERR No shutdown in progress.") }
+        context.log(.notice, "client \(connection.address) asked for the end of this node (SHUTDOWN)")
+        shutdown.begin()
+    }
+
+    /// LOLWUT [VERSION n ...]: Redis has a piece of computer art here. Ours is a boat.
+    private func lolwut() {
+        for index in 1..<arguments.count {
+            let isWord = index == 1 && arguments[index].equalsIgnoringCase("version")
+            if !isWord && parseInteger(arguments[index]) == nil {
+                return replyError("ERR value is not an integer or out of range")
+            }
+        }
+        let crew =
+            "node \(node.id) of \(raft.configuration.members.count), "
+            + (raft.role == .leader ? "at the helm" : "rowing along")
+        let boat = [
+            "            |\\", "            | \\", "            |  \\", "            |   \\", "            |____\\",
+            "            |",
+            "    ________|________", "    \\  o   o   o   o  /", "~~~~~\\_______________/~~~~~", "   ~~    ~~~    ~~   ~~~",
+        ]
+        reply(boat.joined(separator: "\n") + "\n\nA coracle floats (\(crew)). Redis ver. \(Version.redis)\n")
+    }
+}

@@ -1,0 +1,165 @@
+import Base
+import Consensus
+import Database
+
+/// Connects `MemoryGauge`, `MemoryGovernor` and `KeyUsage` to the node's peers, clients and log (docs/internals/memory.md).
+final class MemoryManager: NodeComponent {
+    /// How long reads are collected before they are reported to the peers.
+    private static let readReportInterval: Nanoseconds = .milliseconds(5)
+
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let clients: ClientTable
+    private let pause: ClientPause
+    private let transactions: Transactions
+    private var gauge: MemoryGauge = MemoryGauge()
+    private var governor: MemoryGovernor = MemoryGovernor()
+    /// The node that limits the data (`MemoryGovernor.tightest`).
+    private var tightest: (node: NodeID, report: MemoryReport)?
+    /// The state that the governor last looked at; nil after a new measurement.
+    private var governedAt: LogIndex?
+    private var readsSentAt: Instant = Instant(nanoseconds: 0)
+    /// What was last logged.
+    private var isLow: Bool = false
+    private var isRefusing: Bool = false
+    private let notice: ByteBuffer = ByteBuffer(capacity: 16)
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
+        _ pause: ClientPause, _ transactions: Transactions
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.clients = clients
+        self.pause = pause
+        self.transactions = transactions
+    }
+
+    var report: MemoryReport { gauge.report }
+
+    /// How much state background jobs must encode in this turn because the old values that they hold fill memory.
+    var catchUpBytes: Int {
+        let data: Int = replica.machine.dataBytes
+        return report.catchUpBytes(held: replica.machine.usedMemory - data, data: data)
+    }
+
+    func measured(_ sample: MemorySample) {
+        let machine: StateMachine = replica.machine
+        let linked: [Peer] = transport.connectedPeers
+        var buffers: Int = proposer.queue.bytes + transactions.queuedBytes + replica.raft.log.cachedBytes
+        buffers += machine.execution.scriptRunner?.bytesUsed ?? 0
+        for client in clients.all {
+            if isLow && client.output.isEmpty && client.isIdle { client.output.removeAll() }
+            buffers += client.input.count + client.output.count
+        }
+        for link in transport.links.values { buffers += link.output.count }
+        let data: Int = machine.dataBytes
+        gauge.take(
+            sample, data: data, buffers: buffers + machine.usedMemory - data,
+            nodesInPool: 1 + linked.count { sample.pool != 0 && $0.vitals?.memory.pool == sample.pool })
+        let own: MemoryReport = gauge.report
+        clients.setMemoryLimit(own.limitBytes == 0 ? MemoryBudget.unlimited : own.workBytes(data: data))
+        // A peer that has not reported yet is assumed to be like this node.
+        let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.vitals?.memory ?? own) }
+        tightest = MemoryGovernor.tightest(reports) { replica.raft.configuration.isQuorum($0) }
+        governedAt = nil
+        logChanges(own, data: data)
+    }
+
+    private func logChanges(_ own: MemoryReport, data: Int) {
+        // Hysteresis: a node at the threshold must not fill its log.
+        let threshold: Int = own.limitBytes / 100 * (isLow ? 60 : 65)
+        if (own.limitBytes != 0 && own.usedBytes(data: data) > threshold) != isLow {
+            isLow.toggle()
+            if isLow { context.log(.warning, usageText) } else { context.log(.notice, "memory is no longer low") }
+        }
+        if (replica.machine.execution.budget.nodeRemaining <= 0) != isRefusing {
+            isRefusing.toggle()
+            if isRefusing {
+                context.log(.warning, warning)
+            } else {
+                context.log(.notice, "writes are accepted again: memory is available")
+            }
+        }
+    }
+
+    private var usageText: String {
+        "memory is low: this node uses \(MemoryBudget.text(report.usedBytes(data: replica.machine.dataBytes))) of its "
+            + "\(MemoryBudget.text(report.limitBytes)) limit; writes are refused when a quorum reaches 80 %"
+    }
+
+    /// What `kvctl status` shows; empty when all is well.
+    var warning: String {
+        let budget: MemoryBudget = replica.machine.execution.budget
+        if budget.nodeRemaining <= 0 {
+            return "writes are refused: node \(budget.node) uses \(MemoryBudget.text(budget.nodeUsedBytes)) of its "
+                + "\(MemoryBudget.text(budget.nodeLimitBytes)) memory limit. Delete data or add memory"
+        }
+        if budget.maxmemoryRemaining <= 0 { return "writes are refused: the data has reached maxmemory" }
+        return isLow ? usageText : ""
+    }
+
+    /// On the leader: proposes a new budget and evictions where the applied state calls for them.
+    func beforeProposing() {
+        guard replica.raft.role == .leader else { return }
+        let machine: StateMachine = replica.machine
+        guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .fourth, !machine.isSuspended,
+            proposer.queue.appliedThrough >= governor.proposedThrough, !context.lifecycle.isStopping
+        else { return }
+        governedAt = machine.appliedIndex
+        let (data, term, parameters) = (machine.dataBytes, replica.raft.term.rawValue, machine.execution.memory)
+        if let budget = governor.budget(for: machine, data: data, tightest: tightest) {
+            proposer.propose(.memoryBudget, [term, UInt64(parameters.limit), UInt64(parameters.policy.rawValue)] + budget.grant)
+            governor.proposedThrough = proposer.lastNumber
+        }
+        // As in Redis, a pause of writes also pauses eviction.
+        guard parameters.evicts, !pause.isActive else { return }
+        notice.append(byte: Notice.evict.rawValue)
+        notice.append(integer: term)
+        let head: Int = notice.count
+        governor.chooseEvictions(
+            from: machine, data: data, tightest: tightest?.report, at: max(context.now.wall, machine.time),
+            random: &context.random,
+            into: notice)
+        if notice.count == head { return notice.truncate(to: 0) }
+        proposer.propose(notice, argumentEnds: [1, head, notice.count])
+        governor.proposedThrough = proposer.lastNumber
+    }
+
+    var leak: String? {
+        let machine: StateMachine = replica.machine
+        let couldEvict: Bool =
+            machine.dataBytes > machine.execution.memory.limit && replica.raft.role == .leader
+            && EvictionPool.evictableCount(in: machine.execution) > 0
+        return couldEvict ? "data over maxmemory that it could evict" : nil
+    }
+
+    // MARK: key usage
+
+    /// Reports this node's reads to all peers, so that any of them knows the hot keys when it becomes the leader.
+    func afterProposing() {
+        let usage: KeyUsage = replica.machine.execution.usage
+        guard usage.queuedBytes > 0,
+            context.now.instant - readsSentAt >= MemoryManager.readReportInterval
+                || usage.queuedBytes > KeyUsage.queueBytesMax / 4
+        else { return }
+        readsSentAt = context.now.instant
+        usage.takeReads { reads in
+            for peer in transport.peers {
+                guard let link = transport.openLink(to: peer.id), link.output.count <= context.options.limits.proposalWindowBytes
+                else { continue }
+                transport.send(.keyUsage, on: link) { $0.append(reads) }
+            }
+        }
+    }
+
+    func takeKeyUsage(_ payload: ByteView, on link: PeerLink) {
+        let execution: Execution = replica.machine.execution
+        if execution.usage.merge(payload, into: execution, at: max(context.now.wall, replica.machine.time)) { return }
+        transport.close(link, because: "a key usage frame is malformed")
+    }
+}

@@ -1,0 +1,41 @@
+import Base
+import Database
+import Storage
+
+/// What all components of a node share: identity, options, the current time, randomness, and the place where effects are collected.
+final class NodeContext {
+    let options: NodeOptions
+    let id: NodeID
+    /// Identifies this start of the node (docs/design.md, 5.1).
+    let incarnation: Incarnation
+    let startedAt: Instant
+    let traits: CommandTraits
+    let driverStatistics: DriverStatistics = DriverStatistics()
+
+    /// The time of the current event. Its wall time is the cluster's (`ClusterTime`).
+    var now: Now
+    var random: RandomGenerator
+    var effects: NodeEffects = NodeEffects()
+    var statistics: NodeStatistics
+    /// The parameters of CONFIG SET that are local to this node.
+    var configuration: ServerConfiguration = ServerConfiguration()
+    /// Whether the driver should end another turn without waiting for an event.
+    var isTurnWanted: Bool = false
+    var lifecycle: Lifecycle = Lifecycle()
+    /// Recorded for the simulator's checkers while it is not nil.
+    var channelEvents: [ChannelEvent]?
+
+    init(options: NodeOptions, incarnation: Incarnation, now: Now, random: RandomGenerator) {
+        self.options = options
+        id = options.id
+        self.incarnation = incarnation
+        startedAt = now.instant
+        traits = CommandTraits(options.commands)
+        self.now = now
+        self.random = random
+        statistics = NodeStatistics(options.commands)
+        configuration.start(clientsMax: options.limits.clientsMax)
+    }
+
+    func log(_ level: LogLine.Level, _ message: String) { effects.log.append(LogLine(level, message)) }
+}

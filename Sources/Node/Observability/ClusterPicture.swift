@@ -1,0 +1,124 @@
+import Base
+import Consensus
+import DistributedSnapshot
+import Storage
+
+/// What the page shows (`WebPage`), as JSON: all members as this node knows them, and the snapshots that it knows of.
+struct ClusterPicture {
+    private let node: NodeView
+
+    init(_ node: NodeView) { self.node = node }
+
+    var text: String {
+        let raft = node.replica.raft
+        return ClusterPicture.object([
+            ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
+            ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.machine.clusterVersion.rawValue))),
+            ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
+            ("term", .number(Int64(clamping: raft.term.rawValue))),
+            ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
+            ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.connectedVoterCount))),
+            ("warning", .text(node.storageWarning)), ("nodes", .list(raft.configuration.members.ordered().map(member))),
+            ("snapshots", .list(node.archive.items.suffix(10).reversed().map(snapshot))),
+        ])
+    }
+
+    private enum Value {
+        case number(Int64)
+        case text(String)
+        case list([String])
+    }
+
+    private func member(_ id: NodeID) -> String {
+        let peer: Peer? = node.transport[id]
+        let isHere = id == node.id
+        let vitals = isHere ? node.vitals : peer?.vitals
+        let room = isHere ? node.space.own : peer?.diskSpace ?? DiskSpaceReport()
+        let release = isHere ? node.options.release : peer?.release
+        let address =
+            isHere
+            ? ClientAddress(host: node.options.server.clientAddress, port: node.options.server.clientPort).text
+            : peer?.clientAddress?.text ?? ""
+        var fields: [(String, Value)] = [
+            ("id", .number(Int64(id.rawValue))), ("linked", .number(isHere || node.transport.openLink(to: id) != nil ? 1 : 0)),
+            ("votes", .number(node.replica.raft.configuration.isVoter(id) ? 1 : 0)), ("address", .text(address)),
+            ("release", .text(release?.name ?? "")), ("diskFree", .number(Int64(clamping: room.free))),
+            ("diskShort", .number(room.level == .sufficient ? 0 : 1)),
+        ]
+        if let vitals, isHere || node.transport.openLink(to: id) != nil {
+            let committed = (peer?.commitAtVitals ?? node.replica.raft.commitIndex).rawValue
+            fields += [
+                ("lag", .number(Int64(clamping: committed - min(committed, vitals.appliedIndex)))),
+                ("commands", .number(Int64(clamping: vitals.commandsPerSecond))),
+                ("usual", .number(Int64(clamping: vitals.usualMicroseconds))),
+                ("slow", .number(Int64(clamping: vitals.slowMicroseconds))),
+                ("clients", .number(Int64(clamping: vitals.clients))),
+                ("keys", .number(Int64(clamping: vitals.keys))), ("data", .number(Int64(clamping: vitals.dataBytes))),
+                ("resident", .number(Int64(clamping: vitals.residentBytes))), ("log", .number(Int64(clamping: vitals.logBytes))),
+                ("uptime", .number(Int64(clamping: vitals.uptimeSeconds))),
+            ]
+        }
+        return ClusterPicture.object(fields)
+    }
+
+    private func snapshot(_ item: SnapshotArchive.Item) -> String {
+        ClusterPicture.object(
+            [
+                ("id", .text("\(item.id)")), ("at", .number(Int64(clamping: item.id.milliseconds))),
+                ("state", .text(item.outcome.map { "\($0)" } ?? (item.isOfEarlierRun ? "stored" : "open"))),
+                ("bytes", .number(Int64(item.partBytes ?? 0))), ("initiator", .number(Int64(item.id.initiator.rawValue))),
+            ] + cut(of: item))
+    }
+
+    /// For a snapshot's picture: its nodes, and the channels with frames in flight. The initiator knows all of them, another node those
+    /// that lead to it, until it is restarted.
+    private func cut(of item: SnapshotArchive.Item) -> [(String, Value)] {
+        var nodes: [(id: NodeID, problem: String)] = []
+        var channels: [(from: NodeID, to: NodeID, frames: UInt64)] = []
+        if let manifest = item.manifest {
+            nodes = manifest.parts.map { ($0.run.node, "") } + manifest.missing.map { ($0.node, "\($0.reason)") }
+            channels = manifest.channels.map { ($0.from.node, $0.to, $0.inFlight) }
+        } else if let summary = item.summary {
+            nodes = [(node.id, "")]
+            nodes += summary.sources.map { ($0.from, $0.end == .marker || $0.end == .opening ? "" : "no marker came") }
+            channels = summary.incoming.map { ($0.from.node, node.id, $0.inFlight) }
+        }
+        let lanes = nodes.ordered { $0.id < $1.id }.map {
+            ClusterPicture.object([("id", .number(Int64($0.id.rawValue))), ("problem", .text($0.problem))])
+        }
+        let flights = channels.filter { $0.frames > 0 }.map {
+            ClusterPicture.object([
+                ("from", .number(Int64($0.from.rawValue))), ("to", .number(Int64($0.to.rawValue))),
+                ("frames", .number(Int64(clamping: $0.frames))),
+            ])
+        }
+        return [("nodes", .list(lanes)), ("inFlight", .list(flights))]
+    }
+
+    private static func object(_ fields: [(String, Value)]) -> String {
+        let members = fields.map { name, value in
+            switch value {
+            case .number(let number): "\"\(name)\":\(number)"
+            case .text(let text): "\"\(name)\":\(quoted(text))"
+            case .list(let elements): "\"\(name)\":[\(elements.joined(separator: ","))]"
+            }
+        }
+        return "{" + members.joined(separator: ",") + "}"
+    }
+
+    /// A text between quotes. What means something in HTML is escaped, too.
+    static func quoted(_ text: String) -> String {
+        var quoted = "\""
+        for scalar in text.unicodeScalars {
+            if scalar.value >= 0x20 && scalar.value < 0x7F && !"\"\\<>&".unicodeScalars.contains(scalar) {
+                quoted.unicodeScalars.append(scalar)
+            } else {
+                for unit in String(scalar).utf16 {
+                    let digits = String(unit, radix: 16)
+                    quoted += "\\u" + String(repeating: "0", count: 4 - digits.utf8.count) + digits
+                }
+            }
+        }
+        return quoted + "\""
+    }
+}

@@ -1,0 +1,139 @@
+import Base
+import Database
+import RESP
+
+/// Counts commands and their latencies, for INFO, SLOWLOG and LATENCY. Latencies are measured from turn to turn (`SlowLog` says why).
+final class CommandRecorder: NodeComponent {
+    /// Consecutive commands of one kind with the same latency, as those of a batch are. They go into the histograms together.
+    private struct Run {
+        var index: Int = -1
+        var latency: Nanoseconds = Nanoseconds(0)
+        var count: UInt64 = 0
+        var isSlow: Bool = false
+    }
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let monitors: MonitorFeed
+    private var run: Run = Run()
+    private(set) var slowLog: SlowLog = SlowLog()
+    private(set) var latencies: LatencyMonitor = LatencyMonitor()
+    private(set) var recentTimes: RecentTimes = RecentTimes()
+    private var activity: ActivityMonitor = ActivityMonitor()
+    /// When a command was last taken that does not go through the log.
+    private(set) var bypassedLogAt: Instant = Instant(nanoseconds: 0)
+    private let scratch: Arguments = Arguments()
+
+    init(_ context: NodeContext, _ replica: Replica, _ monitors: MonitorFeed) {
+        self.context = context
+        self.replica = replica
+        self.monitors = monitors
+    }
+
+    // MARK: counts
+
+    @inline(__always)
+    func noteTaken(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
+        noteTakenWithoutShowing(command, from: connection)
+        if monitors.isActive { monitors.show(command, arguments, from: connection) }
+    }
+
+    @inline(__always)
+    func noteTakenWithoutShowing(_ command: Command, from connection: ClientConnection) {
+        connection.lastCommandAt = context.now.instant
+        connection.lastCommandName = command.fullName
+        connection.tracking?.noteCommand()
+        count(command)
+    }
+
+    @inline(__always)
+    func count(_ command: Command) {
+        context.statistics.commandsTaken += 1
+        context.statistics.commandCounts[command.index].calls += 1
+    }
+
+    func noteBypassedLog() { bypassedLogAt = context.now.instant }
+    func noteFailed(_ index: Int) { context.statistics.commandCounts[index].failed += 1 }
+    func noteRejected(_ command: Command) { context.statistics.commandCounts[command.index].rejected += 1 }
+
+    /// - Parameter words: the call as monitors see it; empty if there are none.
+    func noteScriptCall(_ index: Int, database: Int, hasFailed: Bool, _ words: ByteView) {
+        context.statistics.commandCounts[index].calls += 1
+        if hasFailed { noteFailed(index) }
+        if !words.isEmpty { monitors.showScriptCall(words, database: database) }
+    }
+
+    // MARK: latencies
+
+    @inline(__always)
+    func noteAnswered(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, taken: Instant) {
+        let latency: Nanoseconds = context.now.instant - taken
+        if run.index == index && run.latency == latency && !run.isSlow {
+            run.count += 1
+        } else {
+            beginRun(index, arguments, connection, latency)
+        }
+    }
+
+    private func beginRun(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, _ latency: Nanoseconds) {
+        flush()
+        run = Run(index: index, latency: latency, count: 1, isSlow: context.configuration.slowTime.map { latency >= $0 } ?? false)
+        if run.isSlow {
+            slowLog.note(
+                arguments, secrets: context.traits.secretArguments(index, arguments), time: latency, client: connection,
+                seconds: context.now.wall.milliseconds / 1000, limit: context.configuration.slowLogMax)
+        }
+        noteLatency("command", latency)
+    }
+
+    /// Remembers a command whose reply comes later (BLPOP, SAVE, DEBUG SLEEP), for `noteDeferredReply`.
+    func deferReply(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection) {
+        connection.owed = (index, arguments.copies, context.now.instant)
+    }
+
+    func noteDeferredReply(_ connection: ClientConnection) {
+        guard let owed = connection.owed.take() else { return }
+        scratch.replace(with: owed.words)
+        noteAnswered(owed.index, scratch, connection, taken: owed.taken)
+    }
+
+    /// Moves the current run into the histograms. Call before reading them.
+    func flush() {
+        if run.count > 0 { recentTimes.record(run.latency, count: run.count, at: context.now.instant) }
+        if run.count > 0 && context.configuration.tracksLatency {
+            if context.statistics.commandCounts[run.index].times == nil {
+                context.statistics.commandCounts[run.index].times = DurationHistogram()
+            }
+            context.statistics.commandCounts[run.index].times?.record(run.latency, count: run.count)
+        }
+        (run.count, run.index) = (0, -1)
+    }
+
+    /// Keeps a delay for LATENCY if it reaches the threshold.
+    func noteLatency(_ event: StaticString, _ latency: Nanoseconds) {
+        guard let threshold = context.configuration.latencyThreshold, latency >= threshold else { return }
+        latencies.note(event, latency, seconds: context.now.wall.milliseconds / 1000)
+    }
+
+    func rotateRecentTimes() { recentTimes.turn(context.now.instant) }
+    func resetSlowLog() { slowLog.reset() }
+    func resetLatencies(_ events: [ByteView]) -> Int { latencies.reset(events) }
+
+    // MARK: rates
+
+    private var sums: ActivityMonitor.Sums {
+        ActivityMonitor.Sums(
+            commands: context.statistics.commandsTaken, bytesIn: context.statistics.bytesIn,
+            bytesOut: context.driverStatistics.bytesWritten)
+    }
+
+    var rates: ActivityMonitor.Rates { activity.rates(sums, at: context.now.instant) }
+    var memoryPeak: Int { activity.memoryPeak }
+
+    func sampleActivity() { activity.note(sums, memory: replica.machine.usedMemory, at: context.now.instant) }
+
+    func finishTurn() {
+        context.statistics.turns += 1
+        if activity.isDue(context.now.instant) { sampleActivity() }
+    }
+}

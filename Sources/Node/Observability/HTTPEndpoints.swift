@@ -1,0 +1,81 @@
+import Base
+import Consensus
+import HTTP
+
+/// Identifies an HTTP request within an incarnation.
+package struct WebRequestID: Hashable, Comparable, Sendable {
+    package let rawValue: UInt64
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    package static func < (a: WebRequestID, b: WebRequestID) -> Bool { a.rawValue < b.rawValue }
+}
+
+/// The paths of `kvd --http`. All are read-only. The driver has the sockets and parses the requests.
+final class HTTPEndpoints: NodeComponent {
+    /// How long a majority may take to confirm a readiness probe.
+    private static let readyTimeout: Nanoseconds = .milliseconds(1_000)
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let reads: ReadIndexQueue
+    private let recorder: CommandRecorder
+    private let view: NodeView
+    private var probes: [(request: WebRequestID, until: Instant)] = []
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ reads: ReadIndexQueue, _ recorder: CommandRecorder,
+        _ view: NodeView
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.reads = reads
+        self.recorder = recorder
+        self.view = view
+    }
+
+    func requested(_ request: WebRequestID, path: String) {
+        switch path {
+        case "/": answer(request, WebPage.response(nonce: context.random.next()))
+        case "/health": answer(request, HTTPResponse(.ok, "alive\n"))
+        case "/ready": probe(request)
+        case "/metrics":
+            recorder.flush()
+            answer(request, HTTPResponse(.ok, type: Metrics.type, Metrics.text(FigureSource(view, for: nil))))
+        case "/cluster.json":
+            recorder.flush()
+            recorder.rotateRecentTimes()
+            recorder.sampleActivity()
+            answer(request, HTTPResponse(.ok, type: "application/json", ClusterPicture(view).text))
+        default: answer(request, HTTPResponse(.notFound, "here are / and /health, /ready, /metrics, /cluster.json\n"))
+        }
+    }
+
+    private func answer(_ request: WebRequestID, _ response: HTTPResponse) { context.effects.answers.append((request, response)) }
+
+    /// A node is ready if it serves reads, so the probe requests a read index as a client's read would.
+    private func probe(_ request: WebRequestID) {
+        if let reason = reasonNotReady { return answer(request, HTTPResponse(.unavailable, "not ready: \(reason)\n")) }
+        probes.append((request, until: context.now.instant + HTTPEndpoints.readyTimeout))
+        reads.probe { [unowned self] in
+            guard let index = probes.firstIndex(where: { $0.request == request }) else { return }
+            probes.remove(at: index)
+            answer(request, HTTPResponse(.ok, "ready\n"))
+        }
+    }
+
+    private var reasonNotReady: String? {
+        if context.lifecycle.isStopping { return "it is stopping" }
+        if !context.lifecycle.isActive || replica.raft.isReturning || replica.resync != nil { return "it is not whole yet" }
+        return replica.leader == nil ? "no leader is known" : disk.isStuck ? "its disk is full" : nil
+    }
+
+    func afterProposing() {
+        while let first = probes.first, first.until <= context.now.instant {
+            probes.removeFirst()
+            answer(first.request, HTTPResponse(.unavailable, "not ready: no majority has answered in time\n"))
+        }
+    }
+
+    var deadline: Instant { probes.first?.until ?? .never }
+}

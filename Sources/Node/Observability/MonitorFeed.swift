@@ -1,0 +1,87 @@
+import Base
+import Database
+import RESP
+
+/// MONITOR: shows the commands of this node's clients. The commands of other nodes are shown by their own monitors.
+final class MonitorFeed {
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let gate: ReplyGate
+    /// In the order in which they began.
+    private var monitors: OrderedSet<ConnectionID> = OrderedSet()
+    /// Stored, because every command asks.
+    private(set) var isActive: Bool = false
+
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ gate: ReplyGate) {
+        self.context = context
+        self.replica = replica
+        self.clients = clients
+        self.gate = gate
+    }
+
+    func add(_ connection: ClientConnection) {
+        if connection.isMonitor { return }
+        connection.isMonitor = true
+        monitors.insert(connection.id)
+        configure(replica.machine)
+    }
+
+    func remove(_ connection: ClientConnection) {
+        if !connection.isMonitor { return }
+        connection.isMonitor = false
+        monitors.remove(connection.id)
+        configure(replica.machine)
+    }
+
+    /// Makes a state machine report the commands that scripts call, if there is a monitor.
+    func configure(_ machine: StateMachine) {
+        isActive = !monitors.isEmpty
+        machine.execution.deliveries.showsCalls = isActive
+    }
+
+    /// Administrative commands and passwords are not shown.
+    func show(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
+        if command.flags.contains(.admin) { return }
+        // Redis flags scripts so because it shows them at another moment. Here they are shown when they arrive, like all commands.
+        if command.flags.contains(.skipMonitor) && !command.categories.contains(.scripting) { return }
+        let line: ByteBuffer = beginLine(database: connection.database, caller: connection.address)
+        let secrets = Set(context.traits.secretArguments(command.index, arguments))
+        for index in 0..<arguments.count {
+            line.append(shown: secrets.contains(index) ? ByteView("(redacted)") : arguments[index])
+        }
+        send(line)
+    }
+
+    /// - Parameter words: the call, already formatted.
+    func showScriptCall(_ words: ByteView, database: Int) {
+        let line: ByteBuffer = beginLine(database: database, caller: "lua")
+        line.append(words)
+        send(line)
+    }
+
+    private func beginLine(database: Int, caller: String) -> ByteBuffer {
+        let line = ByteBuffer(capacity: 128)
+        let microseconds = String(context.now.wall.microseconds % 1_000_000)
+        line.append(text: "\(context.now.wall.microseconds / 1_000_000).")
+        line.append(text: String(repeating: "0", count: 6 - microseconds.utf8.count) + microseconds)
+        line.append(text: " [\(database) \(caller)]")
+        return line
+    }
+
+    private func send(_ line: ByteBuffer) {
+        let limit: Int = context.options.limits.clientOutputBytesMax
+        for id in monitors {
+            guard let monitor = clients.open(id.rawValue) else { continue }
+            monitor.writer.simple(line.view)
+            clients.didReply(monitor)
+            // Other clients never wait for a monitor. While replies are held, it is not the monitor that is slow.
+            if monitor.output.count <= limit || gate.isHolding { continue }
+            context.log(
+                .warning,
+                "closed client \(monitor.address): it does not read what MONITOR shows; \(monitor.output.count) bytes wait for it, over the limit of \(limit)"
+            )
+            clients.closeForOutputLimit(monitor)
+        }
+    }
+}

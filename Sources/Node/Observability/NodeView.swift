@@ -1,0 +1,160 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// A node as INFO, the metrics, the dashboard and the local commands see it. They only read through it; a command that changes something is
+/// given that component explicitly.
+final class NodeView {
+    /// A node that takes clients, at the address that one client can reach.
+    struct ServingNode {
+        let id: NodeID
+        let address: ClientAddress
+        /// How much of the log it is known to have; only the leader knows that for its peers.
+        let offset: LogIndex?
+    }
+
+    let context: NodeContext
+    let disk: Disk
+    let transport: PeerTransport
+    let replica: Replica
+    let proposer: Proposer
+    let digests: DigestCheck
+    let store: StateFileStore
+    let saver: StateFileSaver
+    let space: DiskSpace
+    let archive: SnapshotArchive
+    let time: ClusterTime
+    let rejoin: RejoinGuard
+    let membership: Membership
+    let memory: MemoryManager
+    let clients: ClientTable
+    let pause: ClientPause
+    let subscribers: Subscribers
+    let blocked: BlockedClients
+    let tracker: KeyTracker
+    let describer: ClientDescriber
+    let users: UserDirectory
+    let recorder: CommandRecorder
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
+        _ digests: DigestCheck, _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace, _ archive: SnapshotArchive,
+        _ time: ClusterTime, _ rejoin: RejoinGuard, _ membership: Membership, _ memory: MemoryManager, _ clients: ClientTable,
+        _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
+        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.digests = digests
+        self.store = store
+        self.saver = saver
+        self.space = space
+        self.archive = archive
+        self.time = time
+        self.rejoin = rejoin
+        self.membership = membership
+        self.memory = memory
+        self.clients = clients
+        self.pause = pause
+        self.subscribers = subscribers
+        self.blocked = blocked
+        self.tracker = tracker
+        self.describer = describer
+        self.users = users
+        self.recorder = recorder
+    }
+
+    var id: NodeID { context.id }
+    var now: Now { context.now }
+    var options: NodeOptions { context.options }
+    var uptimeSeconds: Int { Int((now.instant - context.startedAt).rawValue / 1_000_000_000) }
+    var lastSaveSeconds: Int64 { saver.history.savedAt.milliseconds / 1000 }
+
+    /// 40 hexadecimal digits that name this incarnation, like Redis's run id.
+    var runID: String {
+        let tail = String(context.incarnation.rawValue & 0xFFFF_FFFF, radix: 16)
+        return "\(options.clusterID)".prefix(28) + String(repeating: "0", count: 4 - min(4, "\(id)".count)) + "\(id)".prefix(4)
+            + String(repeating: "0", count: 8 - tail.count) + tail
+    }
+
+    /// 40 hexadecimal digits that name a node for Redis Cluster and Sentinel clients; the same in every incarnation.
+    func name(of node: NodeID) -> String {
+        let number = String(node.rawValue, radix: 16)
+        return "\(options.clusterID)" + String(repeating: "0", count: 8 - number.utf8.count) + number
+    }
+
+    /// The voters that this node is connected to, and itself if it votes.
+    var connectedVoterCount: Int { replica.raft.configuration.voters.count { $0 == id || transport.openLink(to: $0) != nil } }
+
+    // MARK: nodes that take clients
+
+    /// The connected peers that a client can reach, as far as this node knows.
+    func otherNodes(for connection: ClientConnection) -> [ServingNode] {
+        let raft: Raft = replica.raft
+        return transport.connectedPeers.compactMap { peer in
+            guard let address = peer.clientAddress(seenFrom: connection.localAddress) else { return nil }
+            let matched: LogIndex? = raft.role == .leader ? raft.peers.first { $0.peer == peer.id }?.matchIndex : nil
+            return ServingNode(id: peer.id, address: address, offset: peer.id == raft.leader ? raft.commitIndex : matched)
+        }
+    }
+
+    /// The nodes for a Sentinel or Cluster client: first the one that it is sent to, then the others in order of id.
+    ///
+    /// Every node serves every command, so any running one is correct. All nodes name the leader, which saves a hop. If there is none, or the
+    /// client can't reach it, the answering node names itself. So a client is never sent to a dead node and need not wait for an election.
+    func servingNodes(for connection: ClientConnection) -> [ServingNode] {
+        var nodes: [ServingNode] = otherNodes(for: connection)
+        if let own = ClientAddress(text: connection.localAddress) {
+            nodes.append(ServingNode(id: id, address: own, offset: replica.raft.commitIndex))
+        }
+        nodes = nodes.ordered { $0.id < $1.id }
+        if let place = nodes.firstIndex(where: { $0.id == replica.leader }) ?? nodes.firstIndex(where: { $0.id == id }) {
+            nodes.insert(nodes.remove(at: place), at: 0)
+        }
+        return nodes
+    }
+
+    // MARK: health
+
+    var vitals: Vitals {
+        var vitals = Vitals()
+        let (times, machine) = (recorder.recentTimes.whole, replica.machine)
+        vitals.commandsPerSecond = recorder.rates.commands
+        vitals.usualMicroseconds = times.percentile(0.5).rawValue / 1000
+        vitals.slowMicroseconds = times.percentile(0.99).rawValue / 1000
+        vitals.clients = UInt64(clients.count)
+        vitals.keys = UInt64((0..<16).reduce(0) { $0 + machine.keyCount($1) })
+        vitals.dataBytes = UInt64(machine.usedMemory)
+        vitals.residentBytes = UInt64(max(0, context.driverStatistics.residentBytes))
+        vitals.logBytes = UInt64(disk.log.diskBytes)
+        vitals.appliedIndex = machine.appliedIndex.rawValue
+        vitals.uptimeSeconds = UInt64(uptimeSeconds)
+        vitals.memory = memory.report
+        return vitals
+    }
+
+    var divergenceWarning: String? { replica.resync?.divergence.map { "this node's data has diverged and is resyncing: \($0)" } }
+
+    /// What an operator must know about this node's storage; empty when all is well.
+    var storageWarning: String {
+        [
+            divergenceWarning,
+            digests.conflict,
+            store.logDamage.map { "a part of the log can't be read: \($0)" },
+            store.lacksFileForLog
+                ? "the state file that the log begins behind is damaged; don't stop the node before there is another" : nil,
+            saver.failure.map { "the last state file was given up: \($0)" },
+            time.warning,
+            space.own.level == .exhausted ? "the node stands still, as its log has no room" : nil,
+            space.own.level == .sufficient
+                ? nil
+                : "the disk has \(space.own.free >> 20) MiB left, and this node keeps back \((space.reserve(on: space.own) >> 20) + 1) MiB"
+                    + (space.refused == .nothing ? "" : "; writes are refused until there is room"),
+        ]
+        .compactMap { $0 }.joined(separator: "; ")
+    }
+}

@@ -1,0 +1,84 @@
+import Base
+
+/// How a node is, in a few numbers, for the page that any node shows of all. They come behind the signs of life (`Node+Presence`) from version 3 of the cluster on.
+struct Vitals: Equatable {
+    /// Commands of the node's clients a second, lately.
+    var commandsPerSecond: UInt64 = 0
+    /// What half and 99 % of the commands of the last seconds took at most, in microseconds.
+    var usualMicroseconds: UInt64 = 0
+    var slowMicroseconds: UInt64 = 0
+    var clients: UInt64 = 0
+    var keys: UInt64 = 0
+    /// Bytes of the data, and of the process.
+    var dataBytes: UInt64 = 0
+    var residentBytes: UInt64 = 0
+    var logBytes: UInt64 = 0
+    var appliedIndex: UInt64 = 0
+    var uptimeSeconds: UInt64 = 0
+    private var memoryLimitBytes: UInt64 = 0
+    private var dataLimitBytes: UInt64 = 0
+    private var memoryPool: UInt64 = 0
+
+    var memory: MemoryReport {
+        get {
+            let most: UInt64 = 1 << 56
+            return MemoryReport(
+                limitBytes: Int(min(memoryLimitBytes, most)), dataLimitBytes: Int(min(dataLimitBytes, most)), pool: memoryPool)
+        }
+        set {
+            (memoryLimitBytes, dataLimitBytes, memoryPool) = (
+                UInt64(newValue.limitBytes), UInt64(newValue.dataLimitBytes), newValue.pool
+            )
+        }
+    }
+
+    private static let fields: [WritableKeyPath<Vitals, UInt64> & Sendable] = [
+        \.commandsPerSecond, \.usualMicroseconds, \.slowMicroseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
+        \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool,
+    ]
+
+    init() {}
+
+    func encode(into buffer: ByteBuffer) {
+        buffer.append(byte: UInt8(Vitals.fields.count))
+        for field in Vitals.fields { buffer.append(variable: self[keyPath: field]) }
+    }
+
+    /// Reads what `encode` wrote; nil where there is nothing. A newer release may say more, which is passed over.
+    init?(_ reader: inout ByteReader) {
+        guard let count = reader.integer(UInt8.self) else { return nil }
+        for index in 0..<Int(count) {
+            guard let value = reader.variable() else { return nil }
+            if index < Vitals.fields.count { self[keyPath: Vitals.fields[index]] = value }
+        }
+    }
+}
+
+/// What commands took in the last seconds.
+struct RecentTimes {
+    private static let interval = Nanoseconds.milliseconds(2_000)
+    /// Those of the interval that is over, and of the one that runs.
+    private var last = DurationHistogram()
+    private var present = DurationHistogram()
+    private var since = Instant(nanoseconds: 0)
+
+    mutating func record(_ time: Nanoseconds, count: UInt64, at now: Instant) {
+        turn(now)
+        present.record(time, count: count)
+    }
+
+    /// Begins the next interval when it is time.
+    mutating func turn(_ now: Instant) {
+        let passed = now - since
+        if passed < RecentTimes.interval { return }
+        last = passed < Nanoseconds(RecentTimes.interval.rawValue * 2) ? present : DurationHistogram()
+        present = DurationHistogram()
+        since = now
+    }
+
+    var whole: DurationHistogram {
+        var whole = last
+        whole.merge(present)
+        return whole
+    }
+}

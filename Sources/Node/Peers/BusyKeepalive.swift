@@ -1,0 +1,63 @@
+import Base
+import Consensus
+import Database
+
+/// A frame that the driver repeats on links, between whole frames, for as long as a turn with a script lasts.
+package struct Pulse: Sendable {
+    package var frame: [UInt8]
+    package var links: [PeerLinkID]
+
+    package init(frame: [UInt8], links: [PeerLinkID]) { (self.frame, self.links) = (frame, links) }
+}
+
+/// A script can pause between instructions, but not within the compiler, a library function or a command. Meanwhile the driver tells the peers
+/// that this node is alive (docs/decisions/0057-pulses.md).
+///
+///     UInt64 term | UInt8 1 from the leader, else 0
+final class BusyKeepalive: NodeComponent {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    /// The driver's callback, if it can send busy keepalives.
+    var begin: ((Pulse) -> Void)?
+    private var mayStart: Bool = false
+    /// The last turn used them, so it may have been long.
+    private var wasStarted: Bool = false
+
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+    }
+
+    func prepareTurn() { (mayStart, wasStarted) = (true, false) }
+    func finishTurn() { mayStart = false }
+
+    func startOncePerTurn() {
+        guard mayStart else { return }
+        mayStart = false
+        guard let begin, context.lifecycle.isActive, replica.machine.clusterVersion >= .third else { return }
+        wasStarted = true
+        let frame = ByteBuffer(capacity: 64)
+        let start: Int = PeerFrame.begin(.pulse, group: replica.id, colour: .none, in: frame)
+        frame.append(integer: replica.raft.term.rawValue)
+        frame.append(byte: replica.raft.role == .leader ? 1 : 0)
+        PeerFrame.end(start, in: frame)
+        begin(Pulse(frame: frame.view.array, links: transport.links.values.filter { $0.isOpen && $0.hasSpoken }.map(\.id)))
+    }
+
+    /// After a long turn any input counts as an answer: the real answers may be queued after megabytes of proposals.
+    func noteInput(on link: PeerLink) {
+        if wasStarted, link.isOpen, let peer = link.peer { replica.noteBusy(peer) }
+    }
+
+    /// The leader's counts as a heartbeat; a follower's keeps the leader from stepping down.
+    func take(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+        var reader = ByteReader(payload)
+        guard let term = reader.integer(UInt64.self), let leads = reader.integer(UInt8.self) else {
+            return transport.close(link, because: "a pulse is malformed")
+        }
+        guard term == replica.raft.term.rawValue, replica.raft.leader == (leads == 1 ? peer : context.id) else { return }
+        if leads == 1 { replica.receiveHeartbeat(from: peer) } else { replica.noteBusy(peer) }
+    }
+}

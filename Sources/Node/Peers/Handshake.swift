@@ -1,0 +1,170 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// Opens a link. Both sides send a hello first, and nothing else is believed before it is checked: protocol version, cluster, sender and
+/// receiver.
+final class Handshake {
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let rejoin: RejoinGuard
+    private let membership: Membership
+    private let keepalives: Keepalives
+    private let snapshots: SnapshotCoordinator
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
+        _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives, _ snapshots: SnapshotCoordinator
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.rejoin = rejoin
+        self.membership = membership
+        self.keepalives = keepalives
+        self.snapshots = snapshots
+    }
+
+    func dialled(_ id: PeerLinkID, to node: NodeID) {
+        guard transport[node] != nil || membership.nodesAheadOfLog.contains(node) else {
+            return context.effects.closePeers.append(id)
+        }
+        let address: String = transport[node]?.address ?? membership.address(of: node)
+        if let link = transport.dialled(id, to: node, address: address) { sendHello(on: link, to: node) }
+    }
+
+    private func sendHello(on link: PeerLink, to node: NodeID) {
+        PeerHello(
+            clusterID: context.options.clusterID, sender: context.id, receiver: node, incarnation: context.incarnation,
+            release: context.options.release, memory: transport[node]?.memory ?? disk.log.memory(of: node),
+            lastIndex: replica.raft.lastIndex
+        )
+        .encodeFrame(into: link.output)
+        transport.listForOutput(link)
+    }
+
+    /// False if the hello is rejected, or must wait until this node has made the meeting durable.
+    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool {
+        if let proven = link.proven, proven.node != hello.sender {
+            transport.reject(link, "it says hello as node \(hello.sender), and has proven to be node \(proven.node)")
+            return false
+        }
+        let newcomer: Peer? = membership.admitUnknownNode(hello)
+        if rejectionReason(hello, on: link) == nil { return !rejoin.recordsMeeting(before: hello) }
+        // This node would wait forever to meet a rejected one.
+        if let newcomer { transport.remove(newcomer) }
+        return true
+    }
+
+    /// Takes a frame on a link that is not open yet.
+    func take(_ frame: PeerFrame, on link: PeerLink) {
+        switch frame.type {
+        case .hello:
+            if let hello = PeerHello(payload: frame.payload) { return take(hello, on: link) }
+            context.log(.warning, "closed the peer connection with \(link.address): its hello is malformed")
+        case .challenge: return transport.reject(link, PeerAdmission.lacksSecret)
+        case .refusal: return takeRejection(frame.payload, on: link)
+        default: context.log(.warning, "closed the peer connection with \(link.address): it did not say hello first")
+        }
+        transport.close(link)
+    }
+
+    /// The other side says why it rejected this node's hello.
+    func takeRejection(_ payload: ByteView, on link: PeerLink) {
+        defer { transport.close(link) }
+        if let node = link.peer {
+            // A node that this one merely inquired of may be just as far behind, which is no error.
+            guard let peer = transport[node], peer.lastFailure != payload.text else { return }
+            peer.lastFailure = payload.text
+        }
+        context.log(.error, "the node at \(link.address) refused this one: \(payload.text)")
+    }
+
+    private func take(_ hello: PeerHello, on link: PeerLink) {
+        if hello.clusterID == context.options.clusterID, hello.receiver == context.id, membership.wasRemoved(hello.sender) {
+            return membership.sendRemoval(of: hello.sender, on: link)
+        }
+        // The answer to an inquiry, from a node that is not ahead. No rejection is sent: earlier releases take any frame as proof that
+        // their hello was accepted.
+        if link.isDialled, link.peer.flatMap({ transport[$0] }) == nil { return transport.close(link) }
+        if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason) }
+        guard let peer = transport[hello.sender] else { return transport.close(link) }
+        if !rejoin.checkForDataLoss(hello) { return }
+        rejoin.met(peer)
+        if let earlier = peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
+            // If both nodes have dialled, both keep the link of the larger id.
+            if old.isDialled && !old.isOpen && !link.isDialled && context.id > hello.sender { return transport.close(link) }
+            // The peer opened a new link before this node noticed the end of the old one.
+            transport.close(old)
+        }
+        transport.open(link, to: peer)
+        if !link.isDialled { sendHello(on: link, to: peer.id) }
+        peer.incarnation = hello.incarnation
+        peer.release = hello.release
+        let proof: String = link.proven.map { ", proven by \($0.by.rawValue)" } ?? ""
+        context.log(.info, "linked with node \(hello.sender), run \(hello.incarnation), at \(link.address)\(proof)")
+        sendClientAddress(on: link)
+        snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
+        // Before any vote, so that an elected leader knows the clocks of a majority.
+        keepalives.send(on: link)
+        replica.linkChanged(to: peer.id, isConnected: true)
+        proposer.linkChanged(to: peer.id)
+    }
+
+    /// Why a hello is rejected, for the operators of both sides; nil if it is fine.
+    private func rejectionReason(_ hello: PeerHello, on link: PeerLink) -> String? {
+        let (options, id) = (context.options, context.id)
+        if hello.version < PeerHello.protocolVersionMin {
+            return "peer protocol version \(hello.version) is too old, \(PeerHello.protocolVersionMin) is needed: "
+                + "run the same release on all nodes"
+        }
+        if hello.clusterID != options.clusterID {
+            return "cluster id \(hello.clusterID) is not \(options.clusterID): it belongs to another cluster"
+        }
+        if !hello.release.agrees(with: options.release) {
+            return "release \(hello.release.name) carries out other commands than release \(options.release.name), "
+                + "or stores them in another way: run the same release on all nodes"
+        }
+        if hello.release.newest < replica.machine.clusterVersion {
+            return "release \(hello.release.name) knows versions of a cluster up to \(hello.release.newest), and this one has "
+                + "version \(replica.machine.clusterVersion) since all nodes knew it: start the newer release again"
+        }
+        if hello.receiver != id { return "it looks for node \(hello.receiver), this is node \(id): check the list of peers" }
+        if hello.incarnation.rawValue == 0 { return "a node's first run is 1, not 0" }
+        guard let peer = transport[hello.sender] else {
+            if transport.peers.isEmpty && replica.raft.lastIndex > .zero && hello.lastIndex > .zero {
+                return "the directory of node \(id) holds a cluster of its own: to join another one, it starts with an empty "
+                    + "directory, and with the others in --peers"
+            }
+            return "node \(hello.sender) is not a member of this cluster; 'kvctl member add' makes it one"
+        }
+        if let expected = link.peer, expected != hello.sender {
+            return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
+        }
+        // A second process with the id of a running node must not get in: that node would seem to have lost what the second one remembers.
+        guard let known = transport.openLink(to: peer.id), known.id != link.id, peer.incarnation != hello.incarnation,
+            context.now.instant - known.heardAt < Nanoseconds(Keepalives.interval.rawValue * 2)
+        else { return nil }
+        return "node \(hello.sender) is here already, in run \(peer.incarnation) at \(known.address): "
+            + "two processes have one id, unless that one ended just now"
+    }
+
+    // MARK: client addresses
+
+    private func sendClientAddress(on link: PeerLink) {
+        let server: ServerInformation = context.options.server
+        if server.clientPort == 0 || server.clientAddress.isEmpty { return }
+        let address = ClientAddress(host: server.clientAddress, port: server.clientPort)
+        transport.send(.clientAddress, on: link) { $0.append(text: address.text) }
+    }
+
+    func takeClientAddress(_ payload: ByteView, from peer: NodeID) {
+        transport[peer]?.clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)
+    }
+}

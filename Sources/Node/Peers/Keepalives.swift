@@ -1,0 +1,129 @@
+import Base
+import Consensus
+import Database
+
+/// Sends keepalives on every link, closes silent links, and runs the checks that depend on what keepalives report.
+///
+/// TCP backs off between retransmissions, so after a minute without a network a link stays silent for most of another minute. So each side sends
+/// a keepalive a few times per election timeout, and closes a link that was silent for two timeouts; the dialling side opens a new one.
+final class Keepalives: NodeComponent {
+    /// The same on all nodes, whatever their election timeouts.
+    static let interval: Nanoseconds = .milliseconds(250)
+
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let time: ClusterTime
+    private let rejoin: RejoinGuard
+    private let space: DiskSpace
+    private let placement: LeaderPlacement
+    private let upgrader: ClusterUpgrader
+    private let digestRounds: DigestRounds
+    private let absentNodes: AbsentNodeTracker
+    private let recorder: CommandRecorder
+    private let view: NodeView
+    private(set) var activeDeadline: Instant = .never
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ time: ClusterTime, _ rejoin: RejoinGuard,
+        _ space: DiskSpace, _ placement: LeaderPlacement, _ upgrader: ClusterUpgrader, _ digestRounds: DigestRounds,
+        _ absentNodes: AbsentNodeTracker, _ recorder: CommandRecorder, _ view: NodeView
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.time = time
+        self.rejoin = rejoin
+        self.space = space
+        self.placement = placement
+        self.upgrader = upgrader
+        self.digestRounds = digestRounds
+        self.absentNodes = absentNodes
+        self.recorder = recorder
+        self.view = view
+    }
+
+    func beforeProposing() {
+        guard transport.links.values.contains(where: \.isOpen) else {
+            activeDeadline = .never
+            return time.compareIfQuorumChanged()
+        }
+        let now: Instant = context.now.instant
+        if activeDeadline == .never { activeDeadline = now }
+        guard activeDeadline <= now else { return }
+        // A node that was paused itself could not hear anything.
+        let wasPaused: Bool = now - activeDeadline > Keepalives.interval
+        activeDeadline = now + Keepalives.interval
+        // The peers' promises must also survive a power loss of all nodes.
+        for peer in transport.peers { rejoin.persistMemory(of: peer) }
+        time.compareClocks()
+        recorder.flush()
+        recorder.rotateRecentTimes()
+        let vitals: Vitals? = replica.machine.clusterVersion >= .third ? view.vitals : nil
+        for link in transport.orderedLinks.filter(\.isOpen) {
+            if wasPaused { link.heardAt = now }
+            if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {
+                transport.close(link, because: "nothing came for \((now - link.heardAt).rawValue / 1_000_000) ms")
+                transport[peer]?.unlinkedSince = link.heardAt
+            } else {
+                send(on: link, vitals)
+            }
+        }
+        placement.transferIfPeerIsBetterConnected()
+        upgrader.raiseVersionIfSupported()
+        digestRounds.requestIfDue()
+        absentNodes.keepPresent()
+    }
+
+    /// A leader gives up sooner on a node with blocked clients, because other clients are queued after them.
+    private func silenceMax(of peer: NodeID) -> Nanoseconds {
+        replica.canServe && replica.machine.hasWaiting(peer)
+            ? context.options.raft.electionTimeoutMax : context.options.linkSilenceMax
+    }
+
+    /// A keepalive has the term, a leader's durable index (for `PeerMemory`), disk space, connectivity, the clock and the vitals.
+    func send(on link: PeerLink, _ vitals: Vitals? = nil) {
+        transport.send(.presence, on: link) { output in
+            output.append(integer: replica.raft.term.rawValue)
+            output.append(integer: replica.raft.role == .leader ? replica.raft.durableIndex.rawValue : 0)
+            space.own.encode(into: output)
+            placement.encodeConnectivity(into: output)
+            time.encodeClock(on: link)
+            vitals?.encode(into: output)
+        }
+    }
+
+    func take(_ payload: ByteView, from node: NodeID, on link: PeerLink) {
+        var reader = ByteReader(payload)
+        guard let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self), term <= 1 << 62, index <= 1 << 62,
+            let peer = transport[node]
+        else { return transport.close(link, because: "a sign of life is malformed") }
+        if index > 0 { peer.memory.has(through: LogIndex(index), in: Term(term)) }
+        if let report = DiskSpaceReport(&reader), report != peer.diskSpace {
+            peer.diskSpace = report
+            space.evaluate()
+        }
+        if let nodes = LeaderPlacement.decodeConnectivity(&reader) { peer.connectedTo = nodes }
+        time.takeClock(&reader, of: peer, on: link)
+        if let vitals = Vitals(&reader) {
+            peer.vitals = vitals
+            peer.commitAtVitals = replica.raft.commitIndex
+        }
+    }
+
+    /// A large frame from the leader delays its heartbeats, so a part of such a frame counts as one. That can only postpone an election, and the
+    /// answer keeps the leader from stepping down (Raft thesis, section 6.2).
+    func notePartialFrame(on link: PeerLink) {
+        // Only long frames count: a former leader also sends short ones, and would keep its followers from electing another.
+        guard link.input.count > 1024, link.isOpen, let peer = link.peer, peer == replica.raft.leader,
+            context.now.instant - link.signOfLifeAt >= context.options.raft.heartbeatInterval
+        else { return }
+        link.signOfLifeAt = context.now.instant
+        replica.receiveHeartbeat(from: peer)
+    }
+}
+
+extension NodeOptions {
+    /// A link that is silent for this long is closed.
+    var linkSilenceMax: Nanoseconds { max(.milliseconds(1000), Nanoseconds(raft.electionTimeoutMax.rawValue * 2)) }
+}

@@ -1,0 +1,164 @@
+import Base
+import Consensus
+import Storage
+
+/// Keeps the transport's peers in line with the Raft configuration (`Raft+Membership`).
+///
+/// The log decides who is a member. The nodes that this one was started with count only as the first configuration, and for their addresses.
+final class Membership: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let absentNodes: AbsentNodeTracker
+    /// When to dial `nodesAheadOfLog` next.
+    private var inquiryAt: Instant = .never
+
+    init(_ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ absentNodes: AbsentNodeTracker) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.absentNodes = absentNodes
+    }
+
+    /// Creates the peers of the recovered configuration.
+    func start(after last: Incarnation) {
+        for node in replica.raft.peerIDs {
+            let peer: Peer = add(node)
+            if disk.log.remembers(node) { continue }
+            // In a directory of an earlier release, the last incarnation counts as known to all peers.
+            peer.memory.knownIn = last
+            disk.log.append(memory: peer.memory)
+        }
+    }
+
+    func followConfiguration() {
+        let members: [NodeID] = replica.raft.peerIDs
+        // A learner may follow a leader that its log does not know yet (Raft thesis, section 4.1).
+        for peer in transport.peers
+        where !members.contains(peer.id) && !(replica.raft.leader == peer.id && isNewerThanLog(peer.id)) {
+            if !isPlanted("stayAfterRemoval") { dismiss(peer) }
+        }
+        for node in members where transport[node] == nil {
+            let address: String = add(node).address
+            context.log(.notice, "node \(node) joins at \(address.isEmpty ? "an address not known here" : address)")
+        }
+        for peer in transport.peers where peer.address.isEmpty { peer.address = address(of: peer.id) }
+        absentNodes.trackRemovedNodes()
+        reportAddresses()
+        context.isTurnWanted = true
+    }
+
+    private func add(_ node: NodeID) -> Peer {
+        let peer = Peer(
+            id: node, address: address(of: node), memory: disk.log.memory(of: node), now: context.now.instant,
+            retryDelay: context.options.dialRetryMin)
+        transport.add(peer)
+        return peer
+    }
+
+    /// A member's peer address: the one that this node was started with, or else the one in the configuration.
+    func address(of member: NodeID) -> String {
+        let configured: String = configuredAddress(of: member)
+        return configured.isEmpty ? replica.raft.configuration.address(of: member) : configured
+    }
+
+    private func configuredAddress(of member: NodeID) -> String {
+        context.options.members.first { $0.id == member }?.address ?? ""
+    }
+
+    /// Tells the driver the addresses that it was not started with.
+    func reportAddresses() {
+        for peer in transport.peers where configuredAddress(of: peer.id).isEmpty && !peer.address.isEmpty {
+            context.effects.addresses.append((peer.id, peer.address))
+        }
+    }
+
+    // MARK: nodes that the log does not know yet
+
+    private func isNewerThanLog(_ node: NodeID) -> Bool { node > replica.raft.configuration.newestID }
+
+    /// An unknown node may have been added while this one was away, and may be the only one left that can tell it so. It is admitted if it may
+    /// have more of the log. Uncommitted entries here don't count: they may be from a lost term, and longer than all that came after.
+    func admitUnknownNode(_ hello: PeerHello) -> Peer? {
+        guard hello.clusterID == context.options.clusterID, hello.receiver == context.id, transport[hello.sender] == nil,
+            isNewerThanLog(hello.sender),
+            hello.lastIndex > (isPlanted("newcomerByLength") ? replica.raft.lastIndex : replica.raft.commitIndex),
+            replica.raft.leader == nil, transport.peers.count < Configuration.membersMax
+        else { return nil }
+        return add(hello.sender)
+    }
+
+    /// The nodes that this one was started with, and whose addition its log has not reached yet.
+    var nodesAheadOfLog: [NodeID] {
+        context.options.members.map(\.id).filter { $0 != context.id && isNewerThanLog($0) && transport[$0] == nil }
+    }
+
+    /// A new node replays the log from its start, and meanwhile knows only members that may be long gone. If it is removed then, no node dials
+    /// it any more. So without a leader it dials the nodes that it was started with: they let it catch up, or tell it of its removal.
+    func beforeProposing() {
+        if context.lifecycle.isStopping { return }
+        let nodes: [NodeID] = replica.raft.leader == nil ? nodesAheadOfLog : []
+        if nodes.isEmpty {
+            inquiryAt = .never
+            return
+        }
+        let isDue: Bool = inquiryAt <= context.now.instant
+        if isDue { context.effects.dial += nodes }
+        if isDue || inquiryAt == .never { inquiryAt = context.now.instant + context.options.forlornAfter }
+    }
+
+    var activeDeadline: Instant { context.lifecycle.isStopping ? .never : inquiryAt }
+
+    // MARK: removal
+
+    /// The peer's removal is committed and applied, or its addition was rolled back or is still to come in this log.
+    private func dismiss(_ peer: Peer) {
+        transport.remove(peer)
+        let isCertain: Bool = wasRemoved(peer.id)
+        context.log(
+            .notice,
+            "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
+        guard let link = peer.link.flatMap({ transport.links[$0.rawValue] }) else { return }
+        if link.isOpen { transport.delegate.linkEnded(link, to: peer, isMember: false) }
+        if link.isOpen && isCertain { sendRemoval(of: peer.id, on: link) } else { transport.close(link) }
+    }
+
+    /// Whether a node has been removed for good, as opposed to not being known here yet.
+    func wasRemoved(_ node: NodeID) -> Bool {
+        let committed: Configuration = replica.raft.configuration(at: replica.raft.commitIndex)
+        if isPlanted("stayAfterRemoval") { return false }
+        return node <= committed.newestID && !committed.members.contains(node) && transport[node] == nil
+    }
+
+    func sendRemoval(of node: NodeID, on link: PeerLink) {
+        transport.send(.removal, on: link) { output in
+            output.append(integer: context.options.clusterID.high)
+            output.append(integer: context.options.clusterID.low)
+            output.append(integer: node.rawValue)
+        }
+        link.isOpen = false
+        transport.closeAfterOutput(link)
+    }
+
+    /// A member says that this node was removed. Returns whether the node must now begin to shut down.
+    func takeRemoval(_ payload: ByteView, on link: PeerLink) -> Bool {
+        var reader = ByteReader(payload)
+        let cluster: ClusterID = context.options.clusterID
+        guard reader.integer(UInt64.self) == cluster.high, reader.integer(UInt64.self) == cluster.low,
+            reader.integer(UInt32.self) == context.id.rawValue
+        else {
+            context.log(.warning, "closed the link with \(link.address): it speaks of the removal of another node")
+            transport.close(link)
+            return false
+        }
+        transport.close(link)
+        if context.lifecycle.isStopping { return false }
+        context.log(
+            .error,
+            "this node was removed from its cluster, as \(link.address) says, and ends: its id never comes back. Its directory is not needed any more; "
+                + "to bring the machine back, add it with 'kvctl member add' and start it with the new id and an empty directory")
+        return true
+    }
+}

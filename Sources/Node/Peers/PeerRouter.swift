@@ -1,0 +1,126 @@
+import Base
+import Consensus
+import Database
+import DistributedSnapshot
+
+/// Routes frames and link events from the transport to the components that they are for.
+final class PeerRouter: PeerTransportDelegate {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private let proposer: Proposer
+    private let busyKeepalive: BusyKeepalive
+    private let rejoin: RejoinGuard
+    private let membership: Membership
+    private let keepalives: Keepalives
+    private let handshake: Handshake
+    private let sender: StateFileSender
+    private let fetcher: StateFileFetcher
+    private let installer: StateInstaller
+    private let raft: RaftDriver
+    private let snapshots: SnapshotCoordinator
+    private let subscribers: Subscribers
+    private let volatileChannels: VolatileChannels
+    private let memory: MemoryManager
+    private let shutdown: Shutdown
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
+        _ busyKeepalive: BusyKeepalive, _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives,
+        _ handshake: Handshake, _ sender: StateFileSender, _ fetcher: StateFileFetcher, _ installer: StateInstaller,
+        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
+        _ memory: MemoryManager, _ shutdown: Shutdown
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.entries = entries
+        self.proposer = proposer
+        self.busyKeepalive = busyKeepalive
+        self.rejoin = rejoin
+        self.membership = membership
+        self.keepalives = keepalives
+        self.handshake = handshake
+        self.sender = sender
+        self.fetcher = fetcher
+        self.installer = installer
+        self.raft = raft
+        self.snapshots = snapshots
+        self.subscribers = subscribers
+        self.volatileChannels = volatileChannels
+        self.memory = memory
+        self.shutdown = shutdown
+    }
+
+    func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {
+        guard let link = transport.links[id.rawValue], !link.isClosing else { return }
+        link.heardAt = context.now.instant
+        busyKeepalive.noteInput(on: link)
+        if !context.lifecycle.isActive { return transport.buffer(bytes, on: link) }
+        transport.receive(bytes, on: link)
+        keepalives.notePartialFrame(on: link)
+    }
+
+    /// Processes what was buffered while the node was not active.
+    func resumeLinks() {
+        for link in transport.orderedLinks where !link.input.isEmpty { bytesArrived(link.id, .empty) }
+    }
+
+    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool { handshake.mayTake(hello, on: link) }
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID { snapshots.colour(ofFrameTo: peer) }
+
+    func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
+        if isMember { rejoin.persistMemory(of: peer) }
+        snapshots.channelClosed(to: peer.id)
+        subscribers.noteLinkLost(to: peer.id, heardAt: min(link.heardAt, context.now.instant))
+        if !isMember { return }
+        replica.linkChanged(to: peer.id, isConnected: false)
+        proposer.linkChanged(to: peer.id)
+    }
+
+    func take(_ frame: PeerFrame, on link: PeerLink) {
+        guard link.isOpen, let peer = link.peer else {
+            return frame.type == .removal ? takeRemoval(frame.payload, on: link) : handshake.take(frame, on: link)
+        }
+        // A rejection does not show that the peer has accepted this node's hello.
+        if frame.type == .refusal { return handshake.takeRejection(frame.payload, on: link) }
+        if !link.hasSpoken && frame.type != .removal {
+            link.hasSpoken = true
+            rejoin.noteHelloAccepted(by: peer)
+        }
+        if frame.type.isCounted && !snapshots.admits(frame, from: peer, on: link) { return }
+        let isOwnGroup: Bool = frame.group == replica.id
+        switch frame.type {
+        case .raft where isOwnGroup: takeRaftMessage(frame.payload, from: peer, on: link)
+        case .proposals where isOwnGroup: entries.takeForwarded(frame.payload, from: peer, on: link)
+        case .removal: takeRemoval(frame.payload, on: link)
+        case .pulse: busyKeepalive.take(frame.payload, from: peer, on: link)
+        case .presence: keepalives.take(frame.payload, from: peer, on: link)
+        case .clientAddress: handshake.takeClientAddress(frame.payload, from: peer)
+        case .keyUsage where isOwnGroup: memory.takeKeyUsage(frame.payload, on: link)
+        case .message where isOwnGroup: volatileChannels.takeFromPeer(frame.payload, on: link)
+        case .stateFileRequest where isOwnGroup: sender.takeRequest(frame.payload, from: peer, on: link)
+        case .stateFilePiece where isOwnGroup: fetcher.takeChunk(frame.payload, from: peer, on: link)
+        case .snapshot where isOwnGroup:
+            // What Raft decided to send before the record that may follow belongs before the marker on the channels.
+            raft.drain()
+            snapshots.takeMessage(frame.payload, from: peer)
+        default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is out of place")
+        }
+    }
+
+    private func takeRaftMessage(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+        guard var message = MessageCodec.decode(payload, from: peer, to: context.id) else {
+            return transport.close(link, because: "a Raft message is malformed")
+        }
+        rejoin.notePromise(in: message)
+        if replica.resync != nil { installer.limitBacklog(&message) }
+        replica.receive(message)
+    }
+
+    private func takeRemoval(_ payload: ByteView, on link: PeerLink) {
+        // No node will execute this node's pending commands any more, so there is nothing to wait for.
+        if membership.takeRemoval(payload, on: link) { shutdown.begin(waits: false) }
+    }
+}

@@ -1,0 +1,268 @@
+import Base
+import DistributedSnapshot
+
+/// What `PeerTransport` reports upwards.
+protocol PeerTransportDelegate: AnyObject {
+    /// Whether the hello at the front of a link's input can be processed now. If not, it stays in the input.
+    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool
+    func take(_ frame: PeerFrame, on link: PeerLink)
+    /// An open link has ended. `isMember` is false if the peer has just left the configuration.
+    func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool)
+    /// The snapshot colour for the next counted frame to a peer.
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID
+}
+
+/// The links to the other nodes: dialling, framing and closing. It knows nothing about Raft or about what a frame means.
+///
+/// There is one link per pair of nodes, and the node with the larger id dials.
+final class PeerTransport: NodeComponent {
+    private static let helloTimeout: Nanoseconds = .milliseconds(5_000)
+    /// Links that have not completed their handshake; further ones are refused.
+    private static let handshakesMax: Int = 64
+    /// How often the same rejection is logged.
+    private static let rejectionLogInterval: Nanoseconds = .milliseconds(60_000)
+
+    /// Set once during start-up; the node owns it.
+    unowned(unsafe) var delegate: (any PeerTransportDelegate)!
+    private let context: NodeContext
+    /// In order of id.
+    private(set) var peers: [Peer] = []
+    private(set) var links: NumberMap<PeerLink> = NumberMap()
+    private var rejectionLoggedAt: [String: Instant] = [:]
+
+    init(_ context: NodeContext) {
+        self.context = context
+    }
+
+    // MARK: peers
+
+    subscript(id: NodeID) -> Peer? { peers.first { $0.id == id } }
+
+    func openLink(to id: NodeID) -> PeerLink? {
+        guard let number = self[id]?.link, let link = links[number.rawValue], link.isOpen else { return nil }
+        return link
+    }
+
+    var connectedPeers: [Peer] { peers.filter { openLink(to: $0.id) != nil } }
+    var hasUnlinkedPeer: Bool { peers.contains { $0.unlinkedSince != nil } }
+    var orderedLinks: [PeerLink] { links.values.ordered { $0.id < $1.id } }
+
+    func add(_ peer: Peer) { peers.insert(peer, at: peers.firstIndex { peer.id < $0.id } ?? peers.count) }
+
+    /// Forgets a peer. Its link, if it has one, is for the caller to close.
+    func remove(_ peer: Peer) { peers.removeAll { $0 === peer } }
+
+    // MARK: dialling
+
+    /// If the usual direction fails for long, the other node dials too. It may know an address that the first one lacks, or it may have been
+    /// removed, and then no node dials it any more.
+    private func dialDue(_ peer: Peer) -> Instant {
+        if peer.link != nil || peer.isDialling { return .never }
+        if context.id > peer.id { return peer.dialAt }
+        return peer.unlinkedSince.map { max(peer.dialAt, $0 + context.options.forlornAfter) } ?? .never
+    }
+
+    func beforeProposing() {
+        if context.lifecycle.isStopping { return }
+        for peer in peers where dialDue(peer) <= context.now.instant {
+            peer.isDialling = true
+            context.effects.dial.append(peer.id)
+        }
+    }
+
+    var activeDeadline: Instant { context.lifecycle.isStopping ? .never : peers.reduce(.never) { min($0, dialDue($1)) } }
+
+    /// Registers a connection that this node has dialled. Returns nil, and closes it, if the peer already has a link.
+    func dialled(_ id: PeerLinkID, to node: NodeID, address: String) -> PeerLink? {
+        if let peer = self[node] {
+            peer.isDialling = false
+            if peer.link != nil {
+                context.effects.closePeers.append(id)
+                return nil
+            }
+            peer.link = id
+        }
+        let link = PeerLink(id: id, isDialled: true, address: address, peer: node, openedAt: context.now.instant)
+        links[id.rawValue] = link
+        return link
+    }
+
+    func dialFailed(to node: NodeID, reason: String) {
+        guard let peer = self[node] else { return }
+        peer.isDialling = false
+        backOff(peer)
+        if peer.lastFailure == reason { return }
+        peer.lastFailure = reason
+        context.log(
+            .info, "can't reach node \(node)\(peer.address.isEmpty ? "" : " at \(peer.address)"): \(reason); trying again")
+    }
+
+    private func backOff(_ peer: Peer) {
+        peer.dialAt = context.now.instant + peer.retryDelay
+        peer.retryDelay = min(Nanoseconds(peer.retryDelay.rawValue * 2), context.options.dialRetryMax)
+    }
+
+    func accepted(_ id: PeerLinkID, address: String) {
+        let pending: Int = links.values.count { !$0.isOpen && !$0.isClosing }
+        if pending >= PeerTransport.handshakesMax {
+            context.log(.warning, "refused a peer connection from \(address): \(pending) others have not said who they are yet")
+            return context.effects.closePeers.append(id)
+        }
+        links[id.rawValue] = PeerLink(id: id, isDialled: false, address: address, peer: nil, openedAt: context.now.instant)
+    }
+
+    /// The handshake has succeeded.
+    func open(_ link: PeerLink, to peer: Peer) {
+        link.peer = peer.id
+        link.isOpen = true
+        peer.link = link.id
+        peer.unlinkedSince = nil
+        peer.retryDelay = context.options.dialRetryMin
+        peer.lastFailure = ""
+    }
+
+    // MARK: closing
+
+    /// The driver reports that a connection has ended.
+    func closed(_ id: PeerLinkID) {
+        if let link = links.removeValue(forKey: id.rawValue) { detach(link) }
+    }
+
+    func close(_ link: PeerLink) {
+        guard links.removeValue(forKey: link.id.rawValue) != nil else { return }
+        context.effects.closePeers.append(link.id)
+        detach(link)
+    }
+
+    /// Closes an open link for a protocol error.
+    func close(_ link: PeerLink, because reason: String) {
+        context.log(.warning, "closed the link with \(link.peer.map { "node \($0)" } ?? link.address): \(reason)")
+        close(link)
+    }
+
+    /// The link stays until the driver has sent its output and reports its end.
+    func closeAfterOutput(_ link: PeerLink) {
+        link.isClosing = true
+        context.effects.closePeers.append(link.id)
+    }
+
+    /// Tells the other side why its hello is rejected, and closes the link.
+    func reject(_ link: PeerLink, _ reason: String) {
+        // A misconfigured node dials again and again.
+        if rejectionLoggedAt.count >= PeerTransport.handshakesMax { rejectionLoggedAt.removeAll(keepingCapacity: true) }
+        if rejectionLoggedAt[reason].map({ context.now.instant - $0 >= PeerTransport.rejectionLogInterval }) ?? true {
+            rejectionLoggedAt[reason] = context.now.instant
+            context.log(.warning, "refused the peer at \(link.address): \(reason)")
+        }
+        send(.refusal, on: link) { $0.append(text: reason) }
+        closeAfterOutput(link)
+    }
+
+    private func detach(_ link: PeerLink) {
+        guard let peer = link.peer.flatMap({ self[$0] }), peer.link == link.id else { return }
+        peer.link = nil
+        if !link.isOpen { return backOff(peer) }
+        context.log(.info, "the link to node \(peer.id) is closed")
+        peer.unlinkedSince = context.now.instant
+        peer.dialAt = context.now.instant
+        peer.retryDelay = context.options.dialRetryMin
+        delegate.linkEnded(link, to: peer, isMember: true)
+    }
+
+    private func helloDeadline(_ link: PeerLink) -> Instant {
+        link.isOpen || link.isClosing ? .never : link.openedAt + PeerTransport.helloTimeout
+    }
+
+    var deadline: Instant { links.values.reduce(.never) { min($0, helloDeadline($1)) } }
+
+    func prepareTurn() {
+        if deadline > context.now.instant { return }
+        for link in orderedLinks.filter({ helloDeadline($0) <= context.now.instant }) {
+            context.log(.warning, "closed a peer connection with \(link.address): no hello within 5 seconds")
+            close(link)
+        }
+    }
+
+    // MARK: receiving
+
+    /// Buffers input while the node must not answer: its hello would name an incarnation that is not durable yet.
+    func buffer(_ bytes: ByteView, on link: PeerLink) {
+        if link.input.count > (link.isDialled ? 1 << 20 : PeerFrame.helloBytesMax * 4) { return close(link) }
+        link.input.append(bytes)
+    }
+
+    /// Passes the complete frames to the delegate; in place, unless earlier bytes are waiting.
+    func receive(_ bytes: ByteView, on link: PeerLink) {
+        if link.input.isEmpty {
+            let consumed: Int = takeFrames(bytes, on: link)
+            if links[link.id.rawValue] != nil { link.input.append(bytes.dropFirst(consumed)) }
+            return
+        }
+        link.input.append(bytes)
+        let consumed: Int = takeFrames(link.input.view, on: link)
+        if links[link.id.rawValue] == nil { return }
+        link.input.consume(consumed)
+        if link.input.isEmpty { link.input.removeAll(keeping: link.isOpen ? 1 << 20 : 1 << 16) }
+    }
+
+    /// Returns the number of bytes taken.
+    private func takeFrames(_ input: ByteView, on link: PeerLink) -> Int {
+        var offset: Int = 0
+        while links[link.id.rawValue] != nil && !link.isClosing {
+            let limit: Int = link.isOpen ? PeerFrame.payloadBytesMax : PeerFrame.helloBytesMax
+            var consumed: Int = 0
+            do throws(PeerFrame.DecodingError) {
+                guard let frame = try PeerFrame.decode(input.dropFirst(offset), payloadLimit: limit, consumed: &consumed)
+                else { break }
+                if !link.isOpen, frame.type == .hello, let hello = PeerHello(payload: frame.payload),
+                    !delegate.mayTake(hello, on: link)
+                {
+                    break
+                }
+                offset += consumed
+                context.statistics.peerFramesIn += 1
+                delegate.take(frame, on: link)
+            } catch {
+                if !link.isOpen && PeerAdmission.beginsTLS(input) == true {
+                    reject(link, PeerAdmission.lacksTLS)
+                    break
+                }
+                context.log(.warning, "closed the link with \(link.address): \(error)")
+                close(link)
+            }
+        }
+        return offset
+    }
+
+    // MARK: sending
+
+    /// Sends a frame that snapshots ignore.
+    @inline(__always)
+    func send(_ type: PeerFrameType, colour: SnapshotID = .none, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
+        let start: Int = PeerFrame.begin(type, group: .first, colour: colour, in: link.output)
+        payload(link.output)
+        PeerFrame.end(start, in: link.output)
+        listForOutput(link)
+    }
+
+    /// Sends a frame that is part of the channel state in a distributed snapshot.
+    @inline(__always)
+    func sendCounted(_ type: PeerFrameType, to peer: NodeID, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
+        let start: Int = link.output.count
+        send(type, colour: delegate.colour(ofFrameTo: peer), on: link, payload)
+        context.statistics.peerFramesOut += 1
+        if context.channelEvents != nil {
+            context.channelEvents?.append(.sent(link.id, checksum: link.output.view.integer(at: start + 4, as: UInt32.self)))
+        }
+    }
+
+    func listForOutput(_ link: PeerLink) {
+        if link.isListedForOutput { return }
+        link.isListedForOutput = true
+        context.effects.peerOutput.append(link.id)
+    }
+
+    func finishTurn() {
+        for id in context.effects.peerOutput { links[id.rawValue]?.isListedForOutput = false }
+    }
+}

@@ -1,0 +1,133 @@
+import Base
+import Consensus
+import Database
+
+/// Handles the blocked clients and pending deliveries of nodes that have no link to the leader.
+///
+/// After `absentAfter` the leader declares such a node absent, and its blocked clients are skipped. Elements that were popped for them by entries
+/// that the node can't know to be committed are requeued at once. The rest is requeued when the node restarts, or after `goneAfter`.
+///
+/// A node that is alive after all must not send a reply whose element was requeued. Two rules prevent that:
+/// - The leader declares a node absent only while there is no link, and names the highest commit index that it ever sent to the node.
+/// - It also names the node's last applied command, and the declaration is void if a later one has been applied. So once a command is applied
+///   that the node sent on its current link, no declaration from before that link counts (`Proposer.holdsDeliveryLease`).
+final class AbsentNodeTracker: NodeComponent {
+    /// How long a declaration may take before it is proposed again.
+    private static let retryInterval: Nanoseconds = .milliseconds(500)
+
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let reads: ReadIndexQueue
+    /// Nodes that are no longer members but still have a session in the state machine.
+    private(set) var removed: [(id: NodeID, since: Instant)] = []
+    private var declaredAt: [NodeID: Instant] = [:]
+    /// The number of the last command in which this node reported that it is back.
+    private var backReport: UInt64 = 0
+
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.reads = reads
+    }
+
+    /// The state machine says which nodes these are: this node may never have seen them in a configuration.
+    func trackRemovedNodes() {
+        let known: [(id: NodeID, since: Instant)] = removed
+        removed = replica.machine.nodesWithRuns.filter { $0 != context.id && transport[$0] == nil }.map { node in
+            if let entry = known.first(where: { $0.id == node }) { return entry }
+            declaredAt[node] = nil
+            return (node, context.now.instant)
+        }
+        declaredAt = declaredAt.filter { node, _ in transport[node] != nil || removed.contains { $0.id == node } }
+    }
+
+    // MARK: on the node that may be absent
+
+    /// Reports that this node is back if it was declared absent, and renews the delivery lease while clients are blocked here.
+    func keepPresent() {
+        if replica.machine.isAbsent(context.id) || hasClientsOfEarlierIncarnation, proposer.queue.appliedThrough >= backReport {
+            proposer.propose(.nodeBack)
+            backReport = proposer.lastNumber
+        }
+        if replica.sink.hasBlockedClients
+            && context.now.instant - proposer.contactAt > Nanoseconds(context.options.goneAfter.rawValue / 4)
+        {
+            reads.open()
+        }
+    }
+
+    /// The state machine forgets them with the first command of the new incarnation.
+    private var hasClientsOfEarlierIncarnation: Bool {
+        let machine: StateMachine = replica.machine
+        guard let last = machine.lastApplied(of: context.id)?.incarnation, last < context.incarnation else { return false }
+        return machine.hasListeners(context.id) || machine.hasWaiting(context.id)
+    }
+
+    // MARK: on the leader
+
+    func beforeProposing() {
+        guard isAnyNodeAway, replica.canServe else { return }
+        let now: Instant = context.now.instant
+        for peer in transport.peers where absenceDue(peer.id, since: peer.unlinkedSince) <= now {
+            let sent: LogIndex = replica.raft.peers.first { $0.peer == peer.id }?.commitTold ?? .zero
+            // Earlier leaders may have sent it any commit index before this term's first entry.
+            declareAbsent(peer.id, mayKnowThrough: max(sent, replica.raft.termStart))
+        }
+        for (node, since) in removed where absenceDue(node, since: since) <= now {
+            declareAbsent(node, mayKnowThrough: replica.raft.commitIndex)
+        }
+        for (node, since) in removed where cleanupDue(node, since: since) <= now {
+            declaredAt[node] = now
+            proposer.propose(.nodeRemoved, UInt64(node.rawValue))
+        }
+    }
+
+    var activeDeadline: Instant {
+        var deadline: Instant = .never
+        if !isAnyNodeAway || !replica.canServe { return deadline }
+        for peer in transport.peers { deadline = min(deadline, absenceDue(peer.id, since: peer.unlinkedSince)) }
+        for (node, since) in removed { deadline = min(deadline, absenceDue(node, since: since), cleanupDue(node, since: since)) }
+        return deadline
+    }
+
+    private var isAnyNodeAway: Bool { !removed.isEmpty || transport.hasUnlinkedPeer }
+
+    /// When a node that has had no link since an instant is to be declared absent, or gone. Never if no client depends on it.
+    private func absenceDue(_ node: NodeID, since: Instant?) -> Instant {
+        guard let since else { return .never }
+        let machine: StateMachine = replica.machine
+        let isAbsent: Bool = machine.isAbsent(node)
+        guard isAbsent ? machine.hasHandovers(node) : machine.hasWaiting(node) || machine.hasListeners(node) else {
+            return .never
+        }
+        // A leader does not know how long earlier leaders had a link to the node.
+        let due: Instant =
+            isAbsent ? max(since, replica.leadsSince) + context.options.goneAfter : since + context.options.absentAfter
+        return max(due, retryAt(node))
+    }
+
+    /// When the clients of a removed node are to be forgotten. Their pending deliveries are requeued first.
+    private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
+        let machine: StateMachine = replica.machine
+        guard machine.clusterVersion >= .second, !machine.hasHandovers(node),
+            machine.hasClients(of: node, before: Incarnation(.max))
+        else { return .never }
+        return max(max(since, replica.leadsSince) + context.options.goneAfter, retryAt(node))
+    }
+
+    private func retryAt(_ node: NodeID) -> Instant {
+        (declaredAt[node] ?? Instant(nanoseconds: 0)) + AbsentNodeTracker.retryInterval
+    }
+
+    private func declareAbsent(_ node: NodeID, mayKnowThrough index: LogIndex) {
+        declaredAt[node] = context.now.instant
+        guard let last = replica.machine.lastApplied(of: node) else { return }
+        let isNew: Bool = !replica.machine.isAbsent(node)
+        if isNew { context.log(.notice, "there is no link with node \(node): its clients are passed over") }
+        proposer.propose(.nodeAbsent, UInt64(node.rawValue), last.incarnation.rawValue, last.number, isNew ? index.rawValue : 0)
+    }
+}

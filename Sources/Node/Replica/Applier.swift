@@ -1,0 +1,138 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Applies committed entries. Only the node that has a command's client writes the reply; the other nodes discard it.
+final class Applier: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private let proposer: Proposer
+    private let scripts: ScriptSupervisor
+    private let digests: DigestCheck
+    private let budget: BackgroundBudget
+    private let upgrader: ClusterUpgrader
+    private let absentNodes: AbsentNodeTracker
+    private let snapshots: SnapshotCoordinator
+    private let marker: ApplyMarker?
+    /// Committed and not yet applied. The first entry may be in progress, with a suspended script.
+    private(set) var committed: [Entry] = []
+    private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
+
+    init(
+        _ context: NodeContext, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer, _ scripts: ScriptSupervisor,
+        _ digests: DigestCheck, _ budget: BackgroundBudget, _ upgrader: ClusterUpgrader, _ absentNodes: AbsentNodeTracker,
+        _ snapshots: SnapshotCoordinator, _ marker: ApplyMarker?
+    ) {
+        self.context = context
+        self.replica = replica
+        self.entries = entries
+        self.proposer = proposer
+        self.scripts = scripts
+        self.digests = digests
+        self.budget = budget
+        self.upgrader = upgrader
+        self.absentNodes = absentNodes
+        self.snapshots = snapshots
+        self.marker = marker
+    }
+
+    func enqueue(_ entries: [Entry]) { committed.append(contentsOf: entries) }
+
+    /// Drops the entries that an installed state file covers.
+    func skip(through index: LogIndex) { committed.removeAll { $0.index <= index } }
+
+    /// Whether there is something to apply or continue without waiting for another node.
+    var canApply: Bool {
+        if replica.resync != nil { return false }
+        let machine: StateMachine = replica.machine
+        if machine.awaitsOrder { return committed.last?.index ?? .zero > machine.ordersHeardThrough }
+        return !committed.isEmpty || machine.isSuspended
+    }
+
+    /// Entries are applied one turn after their commit. That way the next append and log write start first, and the peers and the disk
+    /// work while this node applies.
+    func prepareTurn() { applyCommitted() }
+
+    func applyCommitted() {
+        let machine: StateMachine = replica.machine
+        machine.scriptSlice = context.options.scriptSlice
+        scripts.forgetFinishedScript()
+        if machine.isSuspended && replica.sink.resumeRead() { return }
+        if committed.isEmpty || replica.isOutdated || replica.resync != nil { return }
+        machine.hearOrders(among: committed)
+        var batch: [Entry] = []
+        swap(&batch, &committed)
+        let sink: any ReplySink = replica.sink
+        if !machine.isSuspended { sink.willApplyEntries() }
+        let count: Int = apply(batch, to: machine, sink)
+        if count < batch.count {
+            if count == 0 { swap(&batch, &committed) } else { committed = Array(batch[count...]) }
+            return
+        }
+        sink.didApplyEntries()
+        batch.removeAll(keepingCapacity: true)
+        check(committed.isEmpty, "applying commits nothing")
+        swap(&batch, &committed)
+    }
+
+    /// Applies entries until a script is suspended; returns how many are applied.
+    private func apply(_ batch: [Entry], to machine: StateMachine, _ sink: any ReplySink) -> Int {
+        var count: Int = 0
+        let sessionCount: Int = machine.sessionCount
+        for entry in batch {
+            if !apply(entry, to: machine, sink) { break }
+            if entry.kind == .empty { upgrader.raiseVersionIfSupported() }
+            count += 1
+            if digests.isRequested {
+                digests.beginRound(of: machine, now: context.now.instant)
+                budget.begin(stateBytes: machine.usedMemory)
+            }
+            snapshots.recordDeferredParts()
+            entries.applied(through: entry.index)
+        }
+        context.statistics.entriesApplied += UInt64(count)
+        replica.applied(through: machine.appliedIndex)
+        if machine.sessionCount != sessionCount { absentNodes.trackRemovedNodes() }
+        announceToWaitingNodes(machine.execution.deliveries)
+        proposer.followStateMachine()
+        return count
+    }
+
+    /// On the leader: sends the commit index at once to the nodes whose clients get something from the applied entries.
+    private func announceToWaitingNodes(_ deliveries: Deliveries) {
+        if deliveries.awaitedBy.isEmpty && deliveries.copyKeepers.isEmpty { return }
+        for node in deliveries.awaitedBy + deliveries.copyKeepers where !isPlanted("audienceToldLate") {
+            replica.announceCommit(to: node)
+        }
+        deliveries.entriesApplied()
+    }
+
+    /// Applies or continues an entry. Returns false if a script is suspended, or if this release can't follow the log any further.
+    private func apply(_ entry: Entry, to machine: StateMachine, _ sink: any ReplySink) -> Bool {
+        let deliveries: Deliveries = machine.execution.deliveries
+        if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }
+        let isApplied: Bool = machine.apply(entry, marker: marker, goingOn: { sink.resumeItem(payload: $0) }) {
+            context.statistics.commandsApplied += 1
+            let item: StateMachine.Item = machine.current
+            var mustDeliver: Bool = false
+            if item.owner == context.id && (item.incarnation == context.incarnation || isPlanted("answerEarlierRun")) {
+                mustDeliver = sink.executeOwn(item, on: machine)
+            } else {
+                machine.execute(reply: discardingWriter)
+            }
+            if machine.isSuspended { return true }
+            if case .notice = item.kind {
+                if !replica.followClusterVersion() { return false }
+                digests.observe(machine.arguments, from: item.owner)
+            }
+            if mustDeliver || !deliveries.isEmpty { sink.deliver(after: item) }
+            return true
+        }
+        if isApplied && !deliveries.isEmpty { sink.deliver(after: nil) }
+        return isApplied
+    }
+
+    var leak: String? { committed.isEmpty ? nil : "committed entries that are not applied" }
+}

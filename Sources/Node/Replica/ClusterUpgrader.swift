@@ -1,0 +1,37 @@
+import Base
+import Consensus
+import Database
+
+/// On the leader: raises the `ClusterVersion`, which selects the rules by which entries are applied, once every member supports the new one.
+final class ClusterUpgrader {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private var proposed: (version: ClusterVersion, term: Term) = (.first, .zero)
+    /// This node led the cluster before anything was written to it.
+    private var hasLedBlankCluster: Bool = false
+
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+    }
+
+    func raiseVersionIfSupported() {
+        let (raft, machine) = (replica.raft, replica.machine)
+        guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
+        if machine.isBlank && machine.appliedTerm == raft.term { hasLedBlankCluster = true }
+        var newest: ClusterVersion = context.options.release.newest
+        for peer in raft.peerIDs {
+            guard transport.openLink(to: peer) != nil, let release = transport[peer]?.release else { return }
+            newest = min(newest, release.newest)
+        }
+        if newest <= machine.clusterVersion || proposed == (newest, raft.term) { return }
+        proposed = (newest, raft.term)
+        let isNew: Bool = hasLedBlankCluster && machine.clusterVersion == .first
+        let enablesProtectedMode: Bool = isNew && newest >= .third && context.options.access.protectsNewCluster
+        proposer.propose(.clusterVersion, [UInt64(newest.rawValue)] + (enablesProtectedMode ? [1] : []))
+    }
+}

@@ -1,0 +1,108 @@
+import Base
+import Database
+import RESP
+
+/// The periodic comparison of replicas (docs/internals/divergence.md): when a round is due, this node's digest, and the results.
+///
+/// The leader proposes `Notice.digestRequested`. Each replica takes a point-in-time view after that entry, computes its digest in slices
+/// and proposes `Notice.digestComputed`.
+final class DigestCheck {
+    /// While nothing is written, rounds are this many intervals apart. They don't stop: RAM can fail without a write.
+    private static let idleFactor: UInt64 = 6
+
+    private let id: NodeID
+    private let interval: Nanoseconds?
+    private var tally: DigestTally
+    private var lastRoundAt: Instant
+    private var changesAtLastRound: UInt64?
+    /// The voters named by a request in the entry that is being applied.
+    private var requestedVoters: [NodeID]?
+    private var record: StateRecord?
+    private var findings: [DigestTally.Finding] = []
+
+    /// Rounds in which a majority confirmed this node's digest, and the index of the latest.
+    private(set) var confirmedCount: UInt64 = 0
+    private(set) var confirmedIndex: LogIndex = .zero
+    /// Digests, of any node, that this node saw differ from the majority's.
+    private(set) var mismatchCount: UInt64 = 0
+
+    /// - Parameter interval: nil if this node, as leader, begins no rounds.
+    init(id: NodeID, interval: Nanoseconds?, now: Instant) {
+        self.id = id
+        self.interval = interval
+        tally = DigestTally(id: id)
+        lastRoundAt = now
+    }
+
+    var isComputing: Bool { record != nil }
+    var isRequested: Bool { requestedVoters != nil }
+    var hasFindings: Bool { !findings.isEmpty }
+    var conflict: String? { tally.conflict }
+
+    /// Whether the leader requests a round now. After true, the next one is due an interval later.
+    func takeDueRound(now: Instant, changes: UInt64) -> Bool {
+        guard let interval, !isComputing else { return false }
+        let isIdle = changes == changesAtLastRound && conflict == nil
+        if now - lastRoundAt < Nanoseconds(interval.rawValue * (isIdle ? DigestCheck.idleFactor : 1)) { return false }
+        lastRoundAt = now
+        return true
+    }
+
+    /// Looks at an applied internal command. Other kinds, and malformed ones, are ignored.
+    func observe(_ arguments: Arguments, from owner: NodeID) {
+        guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]),
+            notice == .digestRequested || notice == .digestComputed,
+            (1..<arguments.count).allSatisfy({ arguments[$0].count == 8 })
+        else { return }
+        let numbers = (1..<arguments.count).map { arguments[$0].integer(at: 0, as: UInt64.self) }
+        if notice == .digestRequested {
+            requestedVoters = numbers.map { NodeID(UInt32(truncatingIfNeeded: $0)) }
+        } else if numbers.count == 3, owner != id {
+            // This node's own report may describe a state that it has replaced since. Only `advance` counts for it.
+            count(Digest(high: numbers[1], low: numbers[2]), of: owner, index: LogIndex(numbers[0]))
+        }
+    }
+
+    /// Begins the requested round, after its entry is applied. A node that is still computing, or has no view left, only counts the others.
+    func beginRound(of machine: StateMachine, now: Instant) {
+        guard let voters = requestedVoters else { return }
+        requestedVoters = nil
+        (lastRoundAt, changesAtLastRound) = (now, machine.changes)
+        tally.begin(index: machine.appliedIndex, voters: voters)
+        if record == nil { record = machine.beginRecord() }
+    }
+
+    /// Digests about `budgetBytes` of the state. Returns the arguments of `Notice.digestComputed` at the end.
+    func advance(budgetBytes: Int) -> [UInt64]? {
+        // The digest is a by-product of encoding; the bytes are not needed.
+        guard let record, record.encode(into: ByteBuffer(capacity: budgetBytes), budgetBytes: budgetBytes),
+            let digest = record.digest
+        else { return nil }
+        self.record = nil
+        count(digest, of: id, index: record.appliedIndex)
+        return [record.appliedIndex.rawValue, digest.high, digest.low]
+    }
+
+    func takeFindings() -> [DigestTally.Finding] {
+        defer { findings = [] }
+        return findings
+    }
+
+    /// Forgets all rounds, because the state that they are about is being replaced.
+    func reset() {
+        record?.cancel()
+        (record, requestedVoters, changesAtLastRound) = (nil, nil, nil)
+        (tally, findings) = (DigestTally(id: id), [])
+    }
+
+    private func count(_ digest: Digest, of node: NodeID, index: LogIndex) {
+        for finding in tally.report(digest, of: node, index: index) {
+            switch finding {
+            case .confirmed: (confirmedCount, confirmedIndex) = (confirmedCount + 1, max(confirmedIndex, index))
+            case .diverged, .peerDiverged: mismatchCount += 1
+            case .conflict: break
+            }
+            findings.append(finding)
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import Base
+import Consensus
+import Database
+
+/// Drives `DigestCheck`: the leader requests rounds, and each node computes its digest in slices and reports it through the log.
+final class DigestRounds: NodeComponent {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let digests: DigestCheck
+    private let budget: BackgroundBudget
+    private let installer: StateInstaller
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ digests: DigestCheck,
+        _ budget: BackgroundBudget, _ installer: StateInstaller
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.digests = digests
+        self.budget = budget
+        self.installer = installer
+    }
+
+    /// On the leader: proposes a round if one is due.
+    func requestIfDue() {
+        guard replica.canServe, replica.machine.clusterVersion >= .fourth, !transport.peers.isEmpty,
+            digests.takeDueRound(now: context.now.instant, changes: replica.machine.changes)
+        else { return }
+        let voters: [NodeID] = replica.raft.configuration(at: replica.raft.commitIndex).voters
+        proposer.propose(.digestRequested, voters.map { UInt64($0.rawValue) })
+    }
+
+    func afterProposing() {
+        guard budget.slice > 0, let report = digests.advance(budgetBytes: budget.slice) else { return }
+        proposer.propose(.digestComputed, report)
+        context.isTurnWanted = true
+        installer.actOnDigests()
+    }
+}

@@ -1,0 +1,152 @@
+import Base
+import Database
+import RESP
+
+/// A node's own commands on their way through the log, in the order of their dense numbers (docs/design.md, section 5).
+///
+/// Commands gather in the open batch; `seal` closes it. A sealed batch stays until it is seen applied, so that it can be
+/// proposed again, in order, after a change of leader: the state machine executes each number once.
+struct ProposalQueue {
+    /// A sealed run of commands: one batch of a log entry.
+    struct Batch {
+        let firstNumber: UInt64
+        let count: Int
+        /// The whole batch, header included (`CommandBatch`).
+        let bytes: [UInt8]
+        var lastNumber: UInt64 { firstNumber + UInt64(count) - 1 }
+    }
+
+    let owner: NodeID
+    let incarnation: Incarnation
+    private(set) var batches = RingBuffer<Batch>()
+    /// For each sealed batch that is not seen applied: its last command, and when it was taken.
+    private var takenAt = RingBuffer<(last: UInt64, at: Instant)>()
+    /// Bytes of the sealed batches.
+    private(set) var batchBytes = 0
+    /// Items of the open batch.
+    let gathering = ByteBuffer(capacity: 1 << 16)
+    private(set) var gatheredCount = 0
+    /// The header of the batch that is being sealed; reused.
+    private let header = ByteBuffer(capacity: 64)
+    /// Number of the next command.
+    private(set) var nextNumber: UInt64 = 1
+    /// Everything up to here is proposed under the present leader.
+    private(set) var sentThrough: UInt64 = 0
+    /// Everything up to here is applied.
+    private(set) var appliedThrough: UInt64 = 0
+    /// Everything up to here is proposed however much is with the leader: nothing is applied before.
+    private var urgentThrough: UInt64 = 0
+
+    init(owner: NodeID, incarnation: Incarnation) {
+        self.owner = owner
+        self.incarnation = incarnation
+    }
+
+    /// Bytes of all commands not yet applied.
+    var bytes: Int { batchBytes + gathering.count }
+    /// Whether the open batch has commands.
+    var hasGathered: Bool { gatheredCount > 0 }
+    /// Whether every command is applied.
+    var isEmpty: Bool { batches.isEmpty && gatheredCount == 0 }
+
+    /// Counts the item that was just appended to `gathering` and returns its number.
+    mutating func gathered() -> UInt64 {
+        gatheredCount += 1
+        nextNumber += 1
+        return nextNumber - 1
+    }
+
+    /// Closes the open batch, if there is anything in it, in the turn in which its commands were taken.
+    mutating func seal(now: Instant) {
+        if gatheredCount == 0 { return }
+        let first = nextNumber - UInt64(gatheredCount)
+        header.removeAll()
+        CommandBatch.appendBatchHeader(
+            owner: owner, incarnation: incarnation, first: first, count: gatheredCount, byteCount: gathering.count, to: header)
+        let size = header.count + gathering.count
+        let bytes = [UInt8](unsafeUninitializedCapacity: size) { target, count in
+            UnsafeMutableRawBufferPointer(target).copyBytes(from: header.view.rawBuffer)
+            UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(target)[header.count...])
+                .copyBytes(from: gathering.view.rawBuffer)
+            count = size
+        }
+        let batch = Batch(firstNumber: first, count: gatheredCount, bytes: bytes)
+        check(batches.last.map { $0.lastNumber + 1 == first } ?? (first == appliedThrough + 1), "proposals are numbered densely")
+        batches.append(batch)
+        takenAt.append((batch.lastNumber, now))
+        batchBytes += batch.bytes.count
+        gathering.removeAll(keeping: 1 << 20)
+        gatheredCount = 0
+    }
+
+    /// When the command of a number was taken. Asked for in order of the numbers; nil for one that was asked for before.
+    mutating func takenAt(_ number: UInt64) -> Instant? {
+        while let batch = takenAt.first, batch.last < number { _ = takenAt.popFirst() }
+        return takenAt.first?.at
+    }
+
+    /// Batches that the present leader has not been given, oldest first, as long as no more than `windowBytes` (or one batch)
+    /// are with it.
+    ///
+    /// Those that are urgent go all the same.
+    mutating func takeUnsent(windowBytes: Int, _ body: (Batch) -> Void) {
+        if sentThrough + 1 == nextNumber - UInt64(gatheredCount) { return }
+        var bytes = 0
+        for index in 0..<batches.count {
+            let batch = batches[index]
+            bytes += batch.bytes.count
+            if batch.lastNumber <= sentThrough { continue }
+            if batch.firstNumber > urgentThrough && bytes > windowBytes && bytes > batch.bytes.count { return }
+            body(batch)
+            sentThrough = batch.lastNumber
+        }
+    }
+
+    /// What was gathered until now waits for no room with the leader.
+    mutating func hurry() { urgentThrough = nextNumber - 1 }
+
+    /// The leader, its term or the way to it changed: everything not yet applied is proposed again.
+    mutating func leaderChanged() {
+        sentThrough = appliedThrough
+        if isPlanted("forgetUnsent"), let batch = batches.first { sentThrough = batch.lastNumber }
+    }
+
+    /// The state machine has executed this node's commands up to `number`.
+    mutating func applied(through number: UInt64) {
+        check(number >= appliedThrough && number < nextNumber, "only numbers that were given out are applied")
+        appliedThrough = number
+        // What an earlier leader still brought through need not be given to the present one.
+        sentThrough = max(sentThrough, number)
+        while let batch = batches.first, batch.lastNumber <= number {
+            batchBytes -= batch.bytes.count
+            _ = batches.popFirst()
+        }
+        check(batchBytes >= 0, "no more bytes leave the queue than came in")
+    }
+}
+
+extension ProposalQueue {
+    /// The connections that have commands among the first that are not seen applied, up to `number`; ascending, each once.
+    func connections(through number: UInt64) -> [UInt64] {
+        var found: Set<UInt64> = []
+        let arguments = Arguments()
+        for position in 0..<batches.count {
+            let frame = batches[position]
+            if frame.firstNumber > number { break }
+            frame.bytes.withView { bytes in
+                var reader = ByteReader(bytes)
+                guard CommandBatch.batchHeader(&reader) != nil else {
+                    unreachable("a frame of this node's own is whole")
+                }
+                for item in frame.firstNumber...frame.lastNumber {
+                    arguments.removeAll(over: bytes)
+                    guard let next = CommandBatch.item(&reader, end: bytes.count, arguments: arguments) else {
+                        unreachable("a frame of this node's own is whole")
+                    }
+                    if item > appliedThrough && item <= number { found.insert(next.connection) }
+                }
+            }
+        }
+        return found.ordered()
+    }
+}

@@ -1,0 +1,159 @@
+import Base
+import Consensus
+import Database
+import RESP
+
+/// Batches this node's commands and sends them to the leader, which may be this node. After a change of leader or link it sends again
+/// everything that it has not seen applied; the command numbers make that harmless.
+final class Proposer: NodeComponent {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private(set) var queue: ProposalQueue
+    /// The leader and term that `queue.sentThrough` refers to.
+    private var sentTo: (leader: NodeID, term: Term)?
+    /// Commands up to this number may predate that leader, or the current link to it.
+    private var unprovenThrough: UInt64 = 0
+    /// A leader heard from this node at this instant or later, and everything committed by then is applied.
+    private(set) var contactAt: Instant = Instant(nanoseconds: 0)
+
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.entries = entries
+        queue = ProposalQueue(owner: context.id, incarnation: context.incarnation)
+    }
+
+    /// The number of the command that was added last.
+    var lastNumber: UInt64 { queue.nextNumber - 1 }
+
+    // MARK: adding commands
+
+    /// Counts the item that was just appended to `queue.gathering`, and closes the batch if it is large.
+    @inline(__always)
+    func itemAdded() {
+        _ = queue.gathered()
+        if queue.gathering.count >= context.options.limits.batchBytesMax { queue.seal(now: context.now.instant) }
+    }
+
+    /// Proposes an internal command. It is numbered like a client's command, and no client waits for it.
+    func propose(_ notice: Notice, _ numbers: UInt64...) { propose(notice, numbers) }
+
+    func propose(_ notice: Notice, _ numbers: [UInt64]) {
+        let bytes = ByteBuffer(capacity: 64)
+        bytes.append(byte: notice.rawValue)
+        for number in numbers { bytes.append(integer: number) }
+        propose(bytes, argumentEnds: (0...numbers.count).map { 1 + $0 * 8 })
+    }
+
+    /// Proposes the internal command in `bytes`, whose first argument is the `Notice`, and empties `bytes`.
+    func propose(_ bytes: ByteBuffer, argumentEnds: [Int]) {
+        let arguments = Arguments()
+        arguments.removeAll(over: bytes.view)
+        var start: Int = 0
+        for end in argumentEnds {
+            arguments.append(offset: start, count: end - start)
+            start = end
+        }
+        CommandBatch.appendItem(.notice, database: 0, connection: 0, arguments: arguments, to: queue.gathering)
+        itemAdded()
+        bytes.removeAll()
+    }
+
+    /// Sends what was added so far even if the window to the leader is full.
+    func hurry() { queue.hurry() }
+
+    /// Makes the commands that this node proposes next get a later TIME than the reads that it has answered.
+    @inline(__always)
+    func announceReadTime() {
+        if replica.machine.execution.clock.hasUnannouncedRead { proposeReadTime() }
+    }
+
+    @inline(never)
+    private func proposeReadTime() {
+        if replica.machine.clusterVersion >= .fourth { propose(.readTime, replica.machine.execution.clock.announceReads()) }
+    }
+
+    // MARK: sending
+
+    /// Whether this node is the leader that its own commands go to.
+    var sendsToItself: Bool { replica.raft.role == .leader && sentTo?.leader == context.id && sentTo?.term == replica.raft.term }
+
+    /// Closes this turn's batch and sends the unsent batches.
+    func sendToLeader() {
+        queue.seal(now: context.now.instant)
+        let term: Term = replica.raft.term
+        guard let leader = replica.leader else {
+            sentTo = nil
+            return
+        }
+        if sentTo?.leader != leader || sentTo?.term != term && (leader == context.id || !isPlanted("sameLeaderNoResend")) {
+            if leader != context.id && transport.openLink(to: leader) == nil { return }
+            sentTo = (leader, term)
+            unprovenThrough = lastNumber
+            if replica.sink.hasBlockedClients { propose(.nodeBack) }
+            queue.leaderChanged()
+            entries.leaderChanged()
+        }
+        let windowBytes: Int = context.options.limits.proposalWindowBytes
+        if leader == context.id {
+            queue.takeUnsent(windowBytes: windowBytes) { entries.add($0.bytes) }
+        } else if let link = transport.openLink(to: leader) {
+            queue.takeUnsent(windowBytes: windowBytes) { batch in
+                transport.sendCounted(.proposals, to: leader, on: link) { output in
+                    output.append(integer: term.rawValue)
+                    output.append(batch.bytes)
+                }
+                context.statistics.proposalsForwarded += UInt64(batch.count)
+            }
+        }
+    }
+
+    /// Frames on the previous link may be lost.
+    func linkChanged(to peer: NodeID) {
+        if sentTo?.leader == peer, !isPlanted("newLinkNoResend") { sentTo = nil }
+    }
+
+    // MARK: progress
+
+    /// When a command was taken from its client. Must be asked in the order of the numbers.
+    func takenAt(_ number: UInt64) -> Instant? { queue.takenAt(number) }
+
+    /// Drops from the queue what the state machine has applied.
+    func followStateMachine() {
+        let machine: StateMachine = replica.machine
+        guard var last = machine.lastApplied(of: context.id) else { return }
+        if last.incarnation < context.incarnation {
+            // The first command of an incarnation ends the previous one and requeues its pending deliveries. Don't wait for a client to send one.
+            if queue.nextNumber == 1 && machine.hasClients(of: context.id, before: context.incarnation) { propose(.nodeBack) }
+            return
+        }
+        // The state machine already counts a suspended command.
+        if replica.sink.hasSuspendedItem { last.number -= 1 }
+        if last.number > queue.appliedThrough {
+            queue.applied(through: last.number)
+            replica.sink.proposalQueueShrank()
+        }
+    }
+
+    @inline(__always)
+    func noteContact(_ instant: Instant) { contactAt = max(contactAt, instant) }
+
+    /// Whether an element that the current command popped for a client of this node can't have been requeued, and won't be before the
+    /// other nodes learn that the reply was sent (`AbsentNodeTracker`).
+    var holdsDeliveryLease: Bool {
+        guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation else {
+            return false
+        }
+        return last.number > unprovenThrough
+            && context.now.instant - contactAt < Nanoseconds(context.options.goneAfter.rawValue / 2)
+    }
+
+    var leak: String? {
+        if !queue.isEmpty || queue.bytes != 0 { return "commands in flight" }
+        let isCurrent: Bool = replica.machine.lastApplied(of: context.id)?.incarnation == context.incarnation
+        return isCurrent && replica.machine.hasPieces(of: context.id) ? "fragments of a command that no client is sending" : nil
+    }
+}

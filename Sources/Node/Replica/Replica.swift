@@ -1,0 +1,190 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// Calls a method on a large struct in place. For a plain call into another module the compiler would copy it, and retain every reference in it.
+@inline(never)
+func inPlace<Value, Answer>(_ value: inout Value, _ question: (inout Value) -> Answer) -> Answer { question(&value) }
+
+/// This node's Raft instance and state machine. Other components can read both, but Raft changes only through the methods here.
+final class Replica: NodeComponent {
+    let id: GroupID = .first
+    /// Set once during start-up; the node owns it.
+    unowned(unsafe) var sink: (any ReplySink)!
+    private let context: NodeContext
+    private let disk: Disk
+    private(set) var raft: Raft
+    private(set) var machine: StateMachine
+    /// The commands of the cluster's current version.
+    private(set) var table: CommandTable
+    private(set) var followedVersion: ClusterVersion = .first
+    /// The cluster has a version that this release does not support.
+    private(set) var isOutdated: Bool = false
+    /// Set while `machine` must not be used.
+    var resync: Resync?
+    /// Nil while a leader is known.
+    private(set) var leaderlessSince: Instant?
+    /// Counts the proposal rounds in which a leader was known.
+    private(set) var roundsWithLeader: UInt64 = 0
+    /// When this node last became the leader.
+    private(set) var leadsSince: Instant = Instant(nanoseconds: 0)
+
+    init(_ context: NodeContext, _ disk: Disk, raft: Raft, machine: StateMachine) {
+        self.context = context
+        self.disk = disk
+        self.raft = raft
+        self.machine = machine
+        table = context.options.commands
+    }
+
+    // MARK: status
+
+    /// The leader that commands can be sent to. Nil also while this node has lost data or diverged.
+    var leader: NodeID? { raft.isReturning || isDiverged ? nil : raft.leader }
+    /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
+    var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
+    var isDiverged: Bool { resync?.divergence != nil }
+    /// Whether reads must not look at the state machine now.
+    var holdsBackReads: Bool { machine.isSuspended || resync != nil }
+    /// Whether the Raft log is empty and no term has begun.
+    var isBlank: Bool { raft.lastIndex == .zero && raft.term == .zero }
+    /// Whether a new entry would have to wait for a follower's answer or, on a single node, for the disk.
+    var isWindowFull: Bool { inPlace(&raft) { $0.isWindowFull } ?? disk.log.isWriting }
+    var activeDeadline: Instant { inPlace(&raft) { $0.nextDeadline } }
+
+    /// Whether new commands are refused. A refused command is certainly not executed.
+    @inline(__always) var isRefusingCommands: Bool {
+        if disk.isStuck || isDiverged { return true }
+        // `leaderlessSince` is cleared only at the end of the turn in which a leader became known.
+        guard let since = leaderlessSince, leader == nil else { return false }
+        return context.now.instant - since > context.options.noLeaderGrace
+    }
+
+    /// The error for a refused command.
+    var refusal: String {
+        if isDiverged {
+            return "LOADING this node's data diverged from the majority and it is resyncing; the command was not executed"
+        }
+        if raft.isReturning {
+            return
+                "LOADING this node came back with less than it had and gets its state from the others; the command was not executed"
+        }
+        if disk.isStuck {
+            return
+                "DISKFULL this node's disk is full, and its log can't go on; the command was not executed. Free space there; other nodes may serve"
+        }
+        return
+            "CLUSTERDOWN no leader is known, the command was not executed; a majority of the nodes must run and reach each other"
+    }
+
+    func trackLeader() {
+        if leader != nil {
+            leaderlessSince = nil
+            roundsWithLeader &+= 1
+        } else if leaderlessSince == nil {
+            leaderlessSince = context.now.instant
+        }
+    }
+
+    var leak: String? {
+        let cacheBytesMax: Int = raft.role == .leader ? raft.options.cacheBytesMax : raft.options.spareCacheBytesMax
+        return raft.log.cachedBytes > cacheBytesMax ? "more entries in memory than its limit" : nil
+    }
+
+    // MARK: the state machine
+
+    func replaceMachine(with new: StateMachine) {
+        new.execution.clock.continueReads(of: machine.execution.clock)
+        machine = new
+        resync = nil
+    }
+
+    /// Switches to the state machine's cluster version. Returns false, and makes the node exit, if this release does not support it.
+    @discardableResult func followClusterVersion() -> Bool {
+        let version: ClusterVersion = machine.clusterVersion
+        if version == followedVersion { return true }
+        followedVersion = version
+        table = machine.execution.table
+        let release: Release = context.options.release
+        if version <= release.newest {
+            context.log(.notice, "the cluster has version \(version): all nodes know it")
+            return true
+        }
+        context.log(
+            .error,
+            "the cluster has version \(version) since all its nodes knew it, and release \(release.name) knows versions up to "
+                + "\(release.newest): this node ends; start the newer release again. Nothing is lost")
+        isOutdated = true
+        context.effects.exit = 1
+        return false
+    }
+
+    // MARK: Raft's inputs
+
+    func tickIfDue() {
+        if activeDeadline <= context.now.instant { raft.tick(now: context.now, random: context.random.next()) }
+    }
+
+    func receive(_ message: Message) { raft.receive(message, now: context.now, random: context.random.next()) }
+
+    /// Treats other evidence that the leader is alive as a heartbeat that commits nothing.
+    func receiveHeartbeat(from leader: NodeID) {
+        receive(Message(from: leader, to: context.id, term: raft.term, body: .heartbeat(.init(commitIndex: .zero, readRound: 0))))
+    }
+
+    func linkChanged(to peer: NodeID, isConnected: Bool) {
+        raft.peerReset(peer, isConnected: isConnected, now: context.now, random: context.random.next())
+    }
+
+    func drain(into effects: inout RaftEffects) {
+        raft.drain(into: &effects)
+        if effects.statusChanged && effects.becameLeader { leadsSince = context.now.instant }
+    }
+
+    func noteBusy(_ peer: NodeID) { raft.noteBusy(peer, now: context.now) }
+    func propose(_ payload: [UInt8]) -> ProposeOutcome { raft.propose(payload, now: context.now) }
+    func requestRead(id: UInt64) { raft.requestRead(id: id, now: context.now) }
+    func persisted(_ sequence: UInt64) { raft.persisted(sequence, now: context.now) }
+    func applied(through index: LogIndex) { raft.applied(through: index) }
+    func announceCommit(to peer: NodeID) { raft.announceCommit(to: peer) }
+    func transferLeadership(to peer: NodeID?) -> TransferOutcome { raft.transferLeadership(to: peer, now: context.now) }
+    func installFailed(index: LogIndex) { raft.installFailed(index: index) }
+
+    func changeMembers(_ change: MembershipChange, addresses: [NodeID: String]) -> Raft.ChangeOutcome {
+        raft.changeMembers(change, known: addresses, now: context.now)
+    }
+
+    /// Hands over the entries that were read for a lagging peer; none if the read failed.
+    func loaded(_ entries: [Entry], for peer: NodeID) {
+        if entries.isEmpty { raft.loadFailed(for: peer) } else { raft.loaded(for: peer, entries: entries, now: context.now) }
+    }
+
+    /// Drops a prefix of the log, in memory and on disk.
+    func compact(through index: LogIndex, term: Term) {
+        raft.compact(through: index)
+        disk.log.compact(group: id, through: index, term: term)
+    }
+
+    /// Moves the log's base to a state file of another node.
+    func installed(_ file: StateFile, configuration: Configuration?) {
+        switch raft.installed(index: file.index, term: file.term, configuration: configuration, now: context.now) {
+        case .notNeeded:
+            // The log has the file's entries, but the state that they were to be applied to is gone.
+            raft.applied(through: file.index)
+            compact(through: file.index, term: file.term)
+        case .kept: disk.log.compact(group: id, through: file.index, term: file.term)
+        case .restarted: disk.log.restart(group: id, behind: file.index, term: file.term)
+        }
+    }
+
+    // MARK: Raft's inputs after a start (`RejoinGuard`)
+
+    func skipTerms(_ count: UInt64) { raft.termsPassedOver = count }
+    func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.cameBackWithLess(vote: vote, now: context.now) }
+    func endWithholding() { raft.endReserve() }
+
+    func withhold(votesUntil: Instant, acknowledgementsUntil: Instant) {
+        raft.reserve(votesUntil: votesUntil, acknowledgementsUntil: acknowledgementsUntil)
+    }
+}

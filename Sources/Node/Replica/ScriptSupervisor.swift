@@ -1,0 +1,116 @@
+import Base
+import Consensus
+import Database
+
+/// Supervises a script that runs for longer than one turn (docs/internals/scripting.md). Later entries, reads and point-in-time views wait
+/// for it; everything else continues.
+///
+/// A script in the log runs on every node, so all must stop it at the same instruction. The leader therefore grants it one instruction quota
+/// after another through the log, and SCRIPT KILL goes through the log too (`ScriptOrders`).
+final class ScriptSupervisor: NodeComponent {
+    static let hasWrittenError: String =
+        "UNKILLABLE the script has written already, and goes on. It ends at the latest with script-max-instructions."
+
+    private let context: NodeContext
+    private let replica: Replica
+    private let proposer: Proposer
+    private let keepalive: BusyKeepalive
+    /// When the suspended script was first seen, and its number.
+    private(set) var runningSince: Instant?
+    private var runningNumber: UInt64 = 0
+    /// The quotas that this node has granted as leader.
+    private var granted: (script: StateMachine.ScriptInLog, quotas: UInt64)?
+    /// Clients that wait for the outcome of SCRIPT KILL.
+    private var killers: [(client: ConnectionID, script: StateMachine.ScriptInLog)] = []
+
+    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ keepalive: BusyKeepalive) {
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.keepalive = keepalive
+    }
+
+    /// Makes the scripts of a state machine pause by the driver's clock too, and send busy keepalives during long steps.
+    func meterScripts(of machine: StateMachine) {
+        machine.execution.scriptMeter.willWork = { [unowned keepalive] in keepalive.startOncePerTurn() }
+        guard let clock = context.options.scriptClock else { return }
+        machine.execution.scriptMeter.isTurnLong = { [unowned context] in clock() > context.now.instant + NodeOptions.scriptTime }
+    }
+
+    /// Call before entries are applied.
+    func forgetFinishedScript() {
+        if runningSince != nil && !replica.machine.isSuspended { runningSince = nil }
+    }
+
+    func prepareTurn() {
+        let machine: StateMachine = replica.machine
+        if machine.isSuspended && machine.isScriptSuspended && (runningSince == nil || runningNumber != machine.scriptsBegun) {
+            runningSince = context.now.instant
+            runningNumber = machine.scriptsBegun
+        }
+        if !killers.isEmpty { answerKillers() }
+    }
+
+    /// On the leader: grants the next quota when half of the current one is used.
+    func beforeProposing() {
+        let machine: StateMachine = replica.machine
+        guard machine.isSuspended, replica.raft.role == .leader, let script = machine.scriptInLog,
+            let quotas = machine.stretchesWanted
+        else { return }
+        if let granted, granted.script == script, granted.quotas >= quotas { return }
+        granted = (script, quotas)
+        proposer.propose(.scriptGoesOn, script.entry.rawValue, script.number, quotas)
+        proposer.hurry()
+    }
+
+    // MARK: what other clients are told
+
+    /// Whether the script has run for longer than `busy-reply-threshold`.
+    var isOverdue: Bool {
+        guard let since = runningSince, let threshold = context.configuration.busyTime else { return false }
+        return replica.machine.isScriptSuspended && runningNumber == replica.machine.scriptsBegun
+            && context.now.instant - since > threshold
+    }
+
+    var busyError: String {
+        let (what, command) = replica.machine.scriptAtWork?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
+        return "BUSY a \(what) is at work, and the command was not executed. \(command) KILL ends it if it has written nothing; "
+            + "script-max-instructions does at the latest."
+    }
+
+    /// Whether held-back reads stop waiting: the script is overdue, or it needs a quota that no leader can grant.
+    var refusesWaitingReads: Bool {
+        isOverdue || (replica.machine.awaitsOrder || replica.resync != nil) && replica.isRefusingCommands
+    }
+
+    var refusalOfReads: String { replica.isRefusingCommands || replica.leader == nil ? replica.refusal : busyError }
+
+    // MARK: SCRIPT KILL
+
+    func kill(_ script: StateMachine.ScriptInLog, for client: ConnectionID) {
+        let isProposed: Bool = killers.contains { $0.script == script }
+        killers.append((client, script))
+        if isProposed { return }
+        proposer.propose(.scriptEnds, script.entry.rawValue, script.number)
+        proposer.hurry()
+    }
+
+    private func answerKillers() {
+        let (machine, waiting) = (replica.machine, killers)
+        let running: StateMachine.ScriptInLog? = machine.scriptInLog
+        killers.removeAll()
+        for (client, script) in waiting {
+            if script == running && !machine.scriptHasWritten {
+                // One disconnected client stays listed, so that the kill is not proposed twice.
+                if replica.sink.isConnected(client) || !killers.contains(where: { $0.script == script }) {
+                    killers.append((client, script))
+                }
+            } else if script == running {
+                replica.sink.complete(client, error: ScriptSupervisor.hasWrittenError)
+            } else {
+                replica.sink.complete(
+                    client, error: machine.hasEnded(script) ? nil : "NOTBUSY No scripts in execution right now.")
+            }
+        }
+    }
+}

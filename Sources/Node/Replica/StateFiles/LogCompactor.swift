@@ -1,0 +1,73 @@
+import Base
+import Consensus
+import Storage
+
+/// Drops the part of the log that state files cover, and removes the files that are no longer needed.
+final class LogCompactor: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let store: StateFileStore
+    private let space: DiskSpace
+    private let sender: StateFileSender
+    private let verifier: ReloadVerifier
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ space: DiskSpace,
+        _ sender: StateFileSender, _ verifier: ReloadVerifier
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.store = store
+        self.space = space
+        self.sender = sender
+        self.verifier = verifier
+    }
+
+    func afterProposing() {
+        if store.logDamage != nil { repairLog() }
+        if store.toDiscard.isEmpty { return }
+        store.removeDiscarded { name in
+            sender.isReading(name) && !isPlanted("discardUnderRead") || disk.isReadingBack(name) || verifier.isReading(name)
+        }
+    }
+
+    func trim() {
+        // DEBUG RELOAD reads the log after its state file.
+        if verifier.isRunning { return }
+        // The newest entries stay for peers that lag a little, unless disk space is low.
+        let tail: Int = space.own.level == .sufficient ? context.options.stateFiles.tailBytes : 0
+        var through: LogIndex = disk.log.lastIndex(keeping: tail, of: replica.id)
+        // Trim only through the older file, so that recovery can begin there if the newest is damaged. On a full disk the newest has to do.
+        let kept: Int = isPlanted("trimTooFar") || space.own.level == .exhausted ? 1 : 2
+        let (files, raft) = (store.files, replica.raft)
+        through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
+        through = min(through, min(raft.appliedIndex, raft.durableIndex))
+        // A peer that is fetching a file needs the entries after it next.
+        if let sent = sender.recentlySentIndex, disk.log.bytes(behind: sent, of: replica.id) < 4 * store.logBytesMax {
+            through = min(through, sent)
+        }
+        guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }
+        replica.compact(through: through, term: term)
+        context.log(.debug, "lets go of the log through entry \(through)")
+    }
+
+    // MARK: a damaged log
+
+    /// Whether a state file begun now would cover the abandoned segments, and none does yet.
+    var needsFileForRepair: Bool {
+        guard store.logDamage != nil, let last = disk.log.lastLeft(of: replica.id) else { return false }
+        return last > store.newestIndex && last <= replica.machine.appliedIndex
+    }
+
+    /// Drops the abandoned segments once a state file covers them.
+    private func repairLog() {
+        guard !verifier.isRunning, let last = disk.log.lastLeft(of: replica.id), last <= store.newestIndex else { return }
+        if last > replica.raft.log.baseIndex, let term = replica.raft.term(at: last) {
+            replica.compact(through: last, term: term)
+        }
+        // Until they are removed, a restart would fail on them.
+        if disk.log.trimLeft() { store.noteLogRepaired() }
+    }
+}

@@ -1,0 +1,32 @@
+import Base
+import Consensus
+import Database
+
+/// The state machine can't be used until a state file replaces it (docs/internals/state-files.md).
+///
+/// The Raft log is intact, so the node still votes and acknowledges entries. It applies nothing, reads nothing and records nothing.
+struct Resync {
+    /// Committed entries wait in memory. Above this size the node ignores further appends, like a follower with a slow link.
+    static let backlogBytesMax: Int = 8 << 20
+    private static let requestInterval: Nanoseconds = .milliseconds(250)
+
+    /// Why the state is wrong. Nil if it was correct and was only freed to make room for the state file.
+    private(set) var divergence: String?
+    /// Whether the keys have been freed.
+    private(set) var isFreed: Bool = false
+    private var requestAt: Instant = Instant(nanoseconds: 0)
+
+    mutating func markDiverged(_ reason: String) { divergence = reason }
+
+    mutating func freeKeys(of machine: StateMachine) {
+        if !isFreed { machine.abandonKeys() }
+        isFreed = true
+    }
+
+    /// Whether to ask the leader for a state file now. It may have to write one first.
+    mutating func takeDueRequest(now: Instant) -> Bool {
+        if now < requestAt { return false }
+        requestAt = now + Resync.requestInterval
+        return true
+    }
+}

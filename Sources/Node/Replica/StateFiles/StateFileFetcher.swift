@@ -1,0 +1,235 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// Fetches another node's state file, when the leader no longer has the entries that this node needs or this node must resync (Raft paper,
+/// section 7).
+///
+/// It keeps only a few chunks in flight, so that heartbeats and entries can pass between them, and it resumes after a broken link.
+final class StateFileFetcher: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let store: StateFileStore
+    private let saver: StateFileSaver
+    private let installer: StateInstaller
+    private var retryAt: Instant = Instant(nanoseconds: 0)
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ store: StateFileStore,
+        _ saver: StateFileSaver, _ installer: StateInstaller
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.store = store
+        self.saver = saver
+        self.installer = installer
+    }
+
+    func afterProposing() {
+        installer.freeRetiredState()
+        if replica.resync != nil { continueResync() }
+        if let fetching = store.fetching { advance(fetching) }
+    }
+
+    // MARK: starting
+
+    /// The leader says that this node needs a state file.
+    func fetch(_ install: RaftEffects.Install) {
+        if let fetching = store.fetching {
+            // Any node's file will do, as long as it covers enough and its node is reachable.
+            let isEnough: Bool = (fetching.coveredIndex ?? fetching.index) >= install.index
+            if isPlanted("fetchFromGoneLeader"), isEnough { return }
+            if isEnough && canComplete(fetching, leader: install.from) { return }
+            cancel()
+        }
+        if context.now.instant < retryAt { return replica.installFailed(index: install.index) }
+        context.log(.info, "fetches a state file of node \(install.from): the log there begins behind entry \(install.index)")
+        begin(from: install.from, index: install.index)
+        context.isTurnWanted = true
+    }
+
+    private func canComplete(_ fetching: IncomingStateFile, leader: NodeID) -> Bool {
+        fetching.isWhole || fetching.from == leader || transport.openLink(to: fetching.from) != nil
+    }
+
+    private func begin(from peer: NodeID, index: LogIndex) {
+        store.fetching = IncomingStateFile(
+            from: peer, index: index, clusterID: context.options.clusterID, began: context.now.instant)
+    }
+
+    /// Gives up leadership, and keeps asking the leader for a state file.
+    private func continueResync() {
+        if replica.raft.role == .leader { return transferLeadershipToAnyPeer() }
+        guard let leader = replica.raft.leader else { return }
+        if let fetching = store.fetching {
+            if canComplete(fetching, leader: leader) { return }
+            cancel()
+        }
+        let now: Instant = context.now.instant
+        guard now >= retryAt, replica.resync?.takeDueRequest(now: now) == true else { return }
+        // A later index also gives the file another name than any of this node's own.
+        begin(from: leader, index: replica.machine.appliedIndex.next)
+    }
+
+    /// The successor is random, or two resyncing nodes could pass the leadership back and forth.
+    private func transferLeadershipToAnyPeer() {
+        let peers: [NodeID] = replica.raft.peerIDs
+        let first: Int = Int(context.random.next() >> 32)
+        for offset in peers.indices {
+            if case .started = replica.transferLeadership(to: peers[(first + offset) % peers.count]) {
+                context.isTurnWanted = true
+                return
+            }
+        }
+    }
+
+    // MARK: transferring
+
+    private func advance(_ fetching: IncomingStateFile) {
+        let isBeingPublished: Bool = fetching.publication != nil && fetching.readBack == nil
+        let isOvertaken: Bool =
+            fetching.coveredIndex ?? fetching.index <= replica.raft.commitIndex || replica.raft.role == .leader
+        if isOvertaken, replica.resync == nil, !isBeingPublished {
+            meets("fetchOvertaken")
+            context.log(.info, "needs no state file any more")
+            return cancel()
+        }
+        if let file = fetching.readBack { return load(file, of: fetching) }
+        if fetching.isWhole { return publish(fetching) }
+        if fetching.fileID == 0 && store.isDiscardPending(from: fetching.index) { return }
+        guard let link = transport.openLink(to: fetching.from) else { return }
+        if fetching.link != link.id {
+            if fetching.received > 0 { meets("fetchResumed") }
+            fetching.link = link.id
+            if !isPlanted("fetchOnOldLink") { fetching.requested = fetching.received }
+        }
+        let options: StateFileOptions = context.options.stateFiles
+        // The first chunk tells which file it is, and its size.
+        let limit: Int = fetching.fileID == 0 ? options.pieceBytes : fetching.byteCount
+        while fetching.requested < limit, fetching.requested - fetching.received < options.pieceBytes * options.piecesMax,
+            fetching.underWay.count <= options.operationsMax
+        {
+            request(fetching, offset: fetching.requested, count: options.pieceBytes, on: link)
+            fetching.requested += options.pieceBytes
+        }
+    }
+
+    private func request(_ fetching: IncomingStateFile, offset: Int, count: Int, on link: PeerLink) {
+        let request = StateFileRequest(fileID: fetching.fileID, index: fetching.index, offset: offset, count: count)
+        transport.sendCounted(.stateFileRequest, to: fetching.from, on: link) { request.encode(into: $0) }
+    }
+
+    /// An empty request tells the sender that its file is damaged.
+    private func reportDamage(_ fetching: IncomingStateFile, on link: PeerLink) {
+        request(fetching, offset: 0, count: 0, on: link)
+    }
+
+    func takeChunk(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+        var reader = ByteReader(payload)
+        guard let piece = StateFilePiece(&reader), piece.offset + reader.remaining <= piece.byteCount || piece.fileID == 0 else {
+            return transport.close(link, because: "a piece of a state file is malformed")
+        }
+        guard let fetching = store.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isWhole else { return }
+        context.isTurnWanted = true
+        if piece.fileID == 0 {
+            meets("fetchedFileGone")
+            return fail("node \(peer) has not got it any more", retriesAtOnce: true)
+        }
+        // Otherwise it answers a request of an earlier attempt.
+        guard piece.fileID == fetching.fileID || fetching.fileID == 0, piece.offset == fetching.received else { return }
+        var hasNewerTerm: Bool = false
+        do throws(StorageError) {
+            try fetching.take(piece, payload.dropFirst(reader.offset)) { header throws(StorageError) in
+                hasNewerTerm = header.term > replica.raft.term
+                return try writer(for: header, of: fetching)
+            }
+        } catch {
+            // The file is fine. This node will learn the term from the leader, which then asks it to fetch again.
+            if hasNewerTerm { return fail("it ends in a term that this node has not heard of yet", retriesAtOnce: true) }
+            reportDamage(fetching, on: link)
+            return fail("\(error)", retriesAtOnce: false)
+        }
+        fetching.underWay += disk.emit(fetching.takeOperations())
+    }
+
+    private func writer(for header: StateFileHeader, of fetching: IncomingStateFile) throws(StorageError) -> StateFileWriter {
+        guard header.group == replica.id, header.nodeID == fetching.from, header.index >= fetching.index,
+            header.term <= replica.raft.term
+        else {
+            throw .wrongIdentity(
+                file: "the state file of node \(fetching.from)",
+                reason:
+                    "it is of node \(header.nodeID), group \(header.group), and ends with entry \(header.index) of term \(header.term)"
+            )
+        }
+        return StateFileWriter(
+            name: StateFileFormat.fileName(group: replica.id, index: header.index),
+            header: store.header(index: header.index, term: header.term, time: header.time, configuration: header.configuration),
+            chunkBytes: context.options.stateFiles.chunkBytes)
+    }
+
+    // MARK: finishing
+
+    private func publish(_ fetching: IncomingStateFile) {
+        if fetching.publication != nil { return }
+        guard let writer = fetching.writer else { unreachable("a complete file was written") }
+        // The saver's file could have the same name.
+        saver.cancelForInstall()
+        let operation: UInt64 = disk.emit(writer.publish)
+        fetching.publication = operation
+        fetching.underWay.append(operation)
+    }
+
+    func diskCompleted(_ operation: UInt64) -> Bool {
+        guard let fetching = store.fetching, let position = fetching.underWay.firstIndex(of: operation) else { return false }
+        fetching.underWay.remove(at: position)
+        if fetching.publication == operation, let writer = fetching.writer {
+            fetching.readBack = disk.readBack(writer, keeps: true)
+        }
+        context.isTurnWanted = true
+        return true
+    }
+
+    func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
+        guard store.fetching?.underWay.contains(operation) == true else { return false }
+        fail(reason, retriesAtOnce: false)
+        return true
+    }
+
+    /// Loads the next slice of the fetched file from this node's disk. No client is served until that is done, so it runs at full speed, with
+    /// turns in between for heartbeats.
+    private func load(_ file: FileReadBack, of fetching: IncomingStateFile) {
+        guard installer.freeCurrentState(), installer.canInstall(through: fetching.coveredIndex ?? fetching.index) else { return }
+        do throws(StorageError) {
+            if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .whole {
+                return installer.install(fetching, try file.finish().machine)
+            }
+            disk.readMore(file)
+            if file.canAdvance { context.isTurnWanted = true }
+        } catch {
+            if file.isContentWrong, let link = transport.openLink(to: fetching.from) { reportDamage(fetching, on: link) }
+            fail(disk.noteFailure(of: file, error), retriesAtOnce: false)
+        }
+    }
+
+    private func fail(_ reason: String, retriesAtOnce: Bool) {
+        guard let fetching = store.fetching else { return }
+        // A resyncing node polls until the leader has written a file.
+        let level: LogLine.Level = !retriesAtOnce ? .error : replica.resync == nil ? .info : .debug
+        context.log(level, "can't use the state file of node \(fetching.from): \(reason)")
+        cancel()
+        if !retriesAtOnce { retryAt = context.now.instant + context.options.stateFiles.retryDelay }
+        replica.installFailed(index: fetching.index)
+    }
+
+    private func cancel() {
+        guard let fetching = store.fetching else { return }
+        store.fetching = nil
+        if let writer = fetching.writer, !isPlanted("givenUpFetchStays") { store.discard(writer.name) }
+    }
+}

@@ -1,0 +1,247 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// Writes state files of this node's own state (docs/design.md, 10.2; Raft paper, section 7).
+///
+/// It takes a point-in-time view in one turn and encodes it in slices at the ends of the following turns. When the file is durable, it is read
+/// back the same way. It counts only if that gives the view's digest.
+final class StateFileSaver: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let store: StateFileStore
+    private let budget: BackgroundBudget
+    private let verifier: ReloadVerifier
+    private let compactor: LogCompactor
+    /// How many files in a row failed verification.
+    private var corruptInARow: Int = 0
+    /// Clients that wait in SAVE.
+    private var waitingClients: [ConnectionID] = []
+    /// Why the last file failed; nil if it succeeded.
+    private(set) var failure: String?
+    private(set) var history: SaveHistory = SaveHistory()
+
+    /// For LASTSAVE and INFO.
+    struct SaveHistory {
+        var savedAt: WallTime = WallTime(microseconds: 0)
+        var lastSucceeded: Bool = true
+        var lastDuration: Nanoseconds?
+        var count: UInt64 = 0
+    }
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ budget: BackgroundBudget,
+        _ verifier: ReloadVerifier, _ compactor: LogCompactor
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.store = store
+        self.budget = budget
+        self.verifier = verifier
+        self.compactor = compactor
+    }
+
+    func afterProposing() {
+        if store.writing == nil && isDue { begin() }
+        guard let job = store.writing else {
+            if !store.hasUnsavedEntries { store.isWanted = false }
+            return
+        }
+        if let file = job.readBack { verify(file, of: job) } else { encode(job) }
+    }
+
+    var activeDeadline: Instant {
+        store.retryAt > context.now.instant && store.writing == nil && (store.isWanted || store.isStateOnlyInMemory)
+            ? store.retryAt : .never
+    }
+
+    /// Whether a slice could be encoded or verified now.
+    var canAdvance: Bool { store.writing.map { $0.readBack?.canAdvance ?? canEncode($0) } ?? false }
+
+    // MARK: requests
+
+    /// Records a save at `time` without writing: the newest file is current.
+    func noteSaved(at time: WallTime) { history.savedAt = time }
+
+    /// Writes a file, and answers the client when it is verified.
+    func save(for client: ConnectionID) {
+        waitingClients.append(client)
+        store.requestFile()
+    }
+
+    /// The log is blocked for lack of space: trims what the newest file covers, and writes a newer one without the usual pause.
+    func saveWithoutDelay() {
+        compactor.trim()
+        if store.writing != nil || corruptInARow > 0 { return }
+        store.isWanted = store.hasUnsavedEntries
+        store.retryAt = context.now.instant
+    }
+
+    /// If the last file did not fit, gives up the older one to make space. Not on a disk that corrupts what it is given.
+    func dropOlderFileIfSaveFailed() {
+        if failure == nil || corruptInARow > 0 || store.writing != nil || store.files.count < 2 { return }
+        store.discardOldest()
+        store.retryAt = context.now.instant
+    }
+
+    /// A file of the current state is useless to a node that is about to install another state.
+    func cancelForInstall() {
+        if store.writing == nil { return }
+        meets("installUnderOwnFile")
+        cancel()
+    }
+
+    func stateWasReplaced(error: String) {
+        store.isWanted = false
+        failure = nil
+        answerClients(error: error)
+    }
+
+    // MARK: writing
+
+    private var isDue: Bool {
+        if (context.lifecycle.isStopping && !store.isStateOnlyInMemory) || store.fetching?.isWhole == true
+            || context.now.instant < store.retryAt
+        {
+            return false
+        }
+        guard store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
+        if store.isDiscardPending(from: replica.machine.appliedIndex) || store.wouldReplaceOnlyFile { return false }
+        return store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
+            || disk.log.writtenBytes - store.logMark > store.logBytesMax
+    }
+
+    private func begin() {
+        let (raft, machine) = (replica.raft, replica.machine)
+        guard let record = machine.beginRecord() else {
+            // Snapshots hold all the views that there may be.
+            store.retryAt = context.now.instant + .milliseconds(100)
+            store.isWanted = true
+            return
+        }
+        let header: StateFileHeader = store.header(
+            index: record.appliedIndex, term: record.appliedTerm, time: record.time,
+            configuration: raft.configuration(at: isPlanted("fileWithOpenChange") ? raft.lastIndex : record.appliedIndex))
+        let writer = StateFileWriter(
+            name: StateFileFormat.fileName(group: replica.id, index: record.appliedIndex), header: header,
+            chunkBytes: context.options.stateFiles.chunkBytes)
+        check(!store.toDiscard.contains(writer.name), "a file does not get the name of one that is still to be removed")
+        store.isWanted = false
+        budget.begin(stateBytes: machine.usedMemory)
+        store.writing = StateFileJob(
+            record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant)
+        context.log(.debug, "begins a state file through entry \(record.appliedIndex), \(record.keysTotal) keys")
+    }
+
+    private func canEncode(_ job: StateFileJob) -> Bool {
+        !job.isEncoded && job.underWay.count < context.options.stateFiles.operationsMax
+    }
+
+    private func encode(_ job: StateFileJob) {
+        if budget.slice > 0 && canEncode(job) {
+            job.scratch.removeAll(keeping: 1 << 20)
+            job.isEncoded = job.record.encode(into: job.scratch, budgetBytes: budget.slice)
+            job.writer.append(job.scratch.view, to: .database)
+            if job.isEncoded { job.writer.finish() }
+            job.underWay += disk.emit(job.writer.takeOperations())
+        }
+        // The file's entries must be durable in this node's log first, so that the log and the state files never contradict each other.
+        if job.isEncoded, job.publication == nil, replica.raft.durableIndex >= job.record.appliedIndex {
+            let operation: UInt64 = disk.emit(job.writer.publish)
+            job.publication = operation
+            job.underWay.append(operation)
+        }
+    }
+
+    func diskCompleted(_ operation: UInt64) -> Bool {
+        guard let job = store.writing, let position = job.underWay.firstIndex(of: operation) else { return false }
+        job.underWay.remove(at: position)
+        if job.publication == operation {
+            check(job.record.isComplete && job.writer.isFinished, "a durable state file is complete")
+            if isPlanted("trustUnread") { succeed(job) } else { job.readBack = disk.readBack(job.writer) }
+        }
+        context.isTurnWanted = true
+        return true
+    }
+
+    func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
+        guard store.writing?.underWay.contains(operation) == true else { return false }
+        fail(reason, isCorrupt: false)
+        return true
+    }
+
+    private func verify(_ file: FileReadBack, of job: StateFileJob) {
+        do throws(StorageError) {
+            if budget.slice > 0, try file.advance(budgetBytes: budget.slice) == .whole {
+                let found = try file.finish()
+                guard found.header == job.writer.header, found.digest == job.record.digest else {
+                    throw file.wrong("it holds another state than the one that was recorded")
+                }
+                return succeed(job)
+            }
+            disk.readMore(file)
+        } catch {
+            fail(disk.noteFailure(of: file, error), isCorrupt: true)
+        }
+    }
+
+    // MARK: outcomes
+
+    private func succeed(_ job: StateFileJob) {
+        store.writing = nil
+        corruptInARow = 0
+        failure = nil
+        store.add(job)
+        let took: Nanoseconds = context.now.instant - job.began
+        context.log(
+            .info,
+            "state file through entry \(job.file.index): \(job.file.byteCount >> 10) KiB, \(job.record.keysTotal) keys, \(took.rawValue / 1_000_000) ms"
+        )
+        history = SaveHistory(savedAt: context.now.wall, lastSucceeded: true, lastDuration: took, count: history.count + 1)
+        answerClients(error: nil)
+        compactor.trim()
+        verifier.beginIfReady()
+    }
+
+    /// - Parameter isCorrupt: the file was written but failed verification. The cause may last and every attempt writes the whole state, so
+    ///   the pauses grow.
+    private func fail(_ reason: String, isCorrupt: Bool) {
+        cancel()
+        corruptInARow = isCorrupt ? corruptInARow + 1 : 0
+        let pause: UInt64 = context.options.stateFiles.retryDelay.rawValue << UInt64(min(max(corruptInARow - 1, 0), 6))
+        store.retryAt = context.now.instant + Nanoseconds(pause)
+        failure = reason
+        // A retry clears the warning once there is space again. A warning about corruption stays until the next regular file.
+        if !isCorrupt { store.isWanted = true }
+        context.log(
+            .error,
+            (isCorrupt ? "a state file is not what was written: " : "a state file could not be written: ")
+                + "\(reason); the older one and the log behind it are kept until there is another")
+        history.lastSucceeded = false
+        answerClients(error: "ERR the state file could not be written: \(reason)")
+        if verifier.awaitsStateFile { verifier.abort("ERR Error trying to save the state: \(reason)") }
+    }
+
+    private func cancel() {
+        guard let job = store.writing else { return }
+        job.record.cancel()
+        store.writing = nil
+        store.discard(job.writer.name)
+    }
+
+    private func answerClients(error: String?) {
+        let waiting: [ConnectionID] = waitingClients
+        waitingClients.removeAll()
+        for client in waiting { replica.sink.complete(client, error: error) }
+    }
+
+    var leak: String? {
+        if store.writing != nil || store.fetching != nil || !store.toDiscard.isEmpty { return "work on state files" }
+        if store.isStateOnlyInMemory { return "a state that a restart would not recover" }
+        let logBytes: Int = disk.log.bytes(behind: store.newestIndex, of: replica.id)
+        return logBytes > 2 * store.logBytesMax + context.options.log.segmentBytes ? "a long log without a state file" : nil
+    }
+}

@@ -1,0 +1,110 @@
+import Base
+import Consensus
+import Storage
+
+/// Answers a peer's requests for chunks of a state file (`StateFileFetcher`).
+final class StateFileSender: NodeComponent {
+    /// Outstanding requests per link.
+    private static let requestsMax: Int = 16
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private let store: StateFileStore
+    /// Chunks that are being read, in the order of their requests.
+    private(set) var chunks: [OutgoingPiece] = []
+    private var lastSent: (index: LogIndex, until: Instant)?
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder,
+        _ store: StateFileStore
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.entries = entries
+        self.store = store
+    }
+
+    /// The index of the file that a peer is fetching, or was a moment ago.
+    var recentlySentIndex: LogIndex? { lastSent.flatMap { context.now.instant < $0.until ? $0.index : nil } }
+
+    func isReading(_ name: FileName) -> Bool { chunks.contains { $0.file == name } }
+
+    func takeRequest(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+        guard let request = StateFileRequest(payload), chunks.count(where: { $0.link == link.id }) < StateFileSender.requestsMax
+        else { return transport.close(link, because: "a request for a state file is malformed, or one too many") }
+        if request.count == 0 { return takeDamageReport(request.fileID, from: peer) }
+        let found: StateFile? = store.files.last { request.fileID == 0 ? $0.index >= request.index : $0.fileID == request.fileID }
+        if found == nil && request.fileID == 0 { prepareFile(through: request.index) }
+        guard let file = found, request.offset < file.byteCount, !replica.isDiverged else {
+            return send(StateFilePiece(fileID: 0, byteCount: 0, offset: 0), .empty, to: peer, on: link)
+        }
+        let count: Int = min(request.count, file.byteCount - request.offset)
+        lastSent = (file.index, context.now.instant + context.options.stateFiles.retryDelay)
+        chunks.append(
+            OutgoingPiece(
+                operation: disk.emit(.read(name: file.name, offset: request.offset, count: count)), link: link.id,
+                file: file.name,
+                piece: StateFilePiece(fileID: file.fileID, byteCount: file.byteCount, offset: request.offset)))
+    }
+
+    /// A resyncing node needs a newer file than any here, and will ask again soon.
+    private func prepareFile(through index: LogIndex) {
+        guard replica.canServe, store.writing == nil else { return }
+        if replica.machine.appliedIndex >= index {
+            store.isWanted = true
+        } else if replica.raft.lastIndex < index {
+            entries.wantsEmptyEntry = true
+        }
+        context.isTurnWanted = true
+    }
+
+    private func takeDamageReport(_ fileID: UInt64, from peer: NodeID) {
+        guard let file = store.files.first(where: { $0.fileID == fileID }) else { return }
+        context.log(.error, "node \(peer) says that \(file.name) is damaged")
+        store.noteDamage(to: file)
+    }
+
+    func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {
+        guard let position = chunks.firstIndex(where: { $0.operation == operation }) else { return false }
+        chunks[position].bytes = bytes.array
+        context.isTurnWanted = true
+        sendReadyChunks()
+        return true
+    }
+
+    /// The peer is told that the file does not exist, which is true from now on.
+    func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
+        guard let position = chunks.firstIndex(where: { $0.operation == operation }) else { return false }
+        if let file = store.files.first(where: { $0.name == chunks[position].file }) {
+            context.log(.error, "\(file.name) can't be read: \(reason)")
+            store.noteDamage(to: file)
+        }
+        chunks[position].piece = StateFilePiece(fileID: 0, byteCount: 0, offset: 0)
+        chunks[position].bytes = []
+        sendReadyChunks()
+        return true
+    }
+
+    /// Chunks must arrive in the order of their requests.
+    private func sendReadyChunks() {
+        while let first = chunks.first, let content = first.bytes {
+            chunks.removeFirst()
+            guard let link = transport.links[first.link.rawValue], link.isOpen, let peer = link.peer else { continue }
+            content.withView { send(first.piece, $0, to: peer, on: link) }
+        }
+    }
+
+    private func send(_ piece: StateFilePiece, _ bytes: ByteView, to peer: NodeID, on link: PeerLink) {
+        transport.sendCounted(.stateFilePiece, to: peer, on: link) { output in
+            piece.encode(into: output)
+            output.append(bytes)
+        }
+    }
+
+    var leak: String? { chunks.isEmpty ? nil : "disk reads" }
+}

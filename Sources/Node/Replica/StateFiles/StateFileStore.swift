@@ -1,0 +1,173 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// The state files on this node's disk, and the condition of the log that they replace. The saver, sender, fetcher, verifier and compactor
+/// all work on it.
+final class StateFileStore {
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let proposer: Proposer
+    /// Verified files in ascending order of index; at most two.
+    private(set) var files: [StateFile] = []
+    /// Damaged files. They are removed when there is a newer one.
+    private(set) var unusable: [FileName] = []
+    /// Files to be removed as soon as nothing reads them.
+    private(set) var toDiscard: [FileName] = []
+    /// `WriteAheadLog.writtenBytes` when the newest file was begun; negative for a file of an earlier incarnation.
+    private(set) var logMark: Int = 0
+    /// `StateMachine.changes` in the newest file.
+    private(set) var changesAtSave: UInt64 = 0
+    /// Why a durable part of the log can't be read; nil if no damage is known (`LogCompactor`).
+    private(set) var logDamage: String?
+    var writing: StateFileJob?
+    var fetching: IncomingStateFile?
+    /// A file should be written even though the log is short.
+    var isWanted: Bool = false
+    /// No file of this node's own state is begun before this instant.
+    var retryAt: Instant = Instant(nanoseconds: 0)
+
+    init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.proposer = proposer
+    }
+
+    /// Takes over the files that recovery found.
+    func adopt(_ recovery: StateRecovery) {
+        files = recovery.files
+        changesAtSave = recovery.changes
+        for (name, error) in recovery.unusable {
+            context.log(.error, "\(error); it is passed over: recovery began with an older one and more of the log")
+            meets("stateFilePassedOver")
+            unusable.append(name)
+        }
+        while files.count > 2 { discardOldest() }
+        for name in recovery.unfinished where !isPlanted("unfinishedFilesStay") { disk.emit(.remove(name: name)) }
+        if let newest { context.log(.notice, "state file through entry \(newest.index), \(newest.byteCount >> 10) KiB") }
+        logMark = -disk.log.bytes(behind: newestIndex, of: replica.id)
+    }
+
+    // MARK: status
+
+    var newest: StateFile? { files.last }
+    var newestIndex: LogIndex { files.last?.index ?? .zero }
+    var hasUnsavedEntries: Bool { replica.machine.appliedIndex > newestIndex }
+    var writingBytes: Int { writing?.writer.byteCount ?? 0 }
+
+    /// The file that the log begins after was found damaged, so this node can't give its state to another.
+    var lacksFileForLog: Bool { newestIndex < replica.raft.log.baseIndex }
+
+    /// A restart would not recover the whole state. Files are written until it would.
+    var isStateOnlyInMemory: Bool { logDamage != nil || lacksFileForLog }
+
+    /// A file begun now would get the name of the one that the log begins after, and overwrite it before being verified. That file may be
+    /// intact after all, if a read failed only briefly. A node that is stopping can't wait for another entry.
+    var wouldReplaceOnlyFile: Bool {
+        lacksFileForLog && !context.lifecycle.isStopping
+            && unusable.contains(StateFileFormat.fileName(group: replica.id, index: replica.machine.appliedIndex))
+    }
+
+    /// How much the log may grow after the newest file. It differs a little between nodes, so that they don't all write at once.
+    var logBytesMax: Int {
+        let usual: Int = max(context.options.stateFiles.logBytesMin, newest?.byteCount ?? 0)
+        return usual + usual / 8 * Int(context.id.rawValue % 4)
+    }
+
+    /// Whether a file that ends at `index` or later is still to be removed. A new file could get its name.
+    func isDiscardPending(from index: LogIndex) -> Bool {
+        toDiscard.contains { name in StateFileFormat.stateFile(name).map { $0.index >= index } ?? false }
+    }
+
+    // MARK: changes
+
+    /// A header for a new file: a state file, or the part or manifest of a snapshot.
+    func header(index: LogIndex, term: Term, time: WallTime, configuration: Configuration, snapshot: UInt64? = nil)
+        -> StateFileHeader
+    {
+        StateFileHeader(
+            kind: snapshot == nil ? .state : .snapshotPart, clusterID: context.options.clusterID, nodeID: context.id,
+            group: replica.id, fileID: max(1, context.random.next()), index: index, term: term, time: time,
+            snapshot: snapshot ?? 0,
+            configuration: configuration)
+    }
+
+    /// Asks for a file at once, even during the pause after a failure.
+    func requestFile() {
+        isWanted = true
+        retryAt = context.now.instant
+        context.isTurnWanted = true
+    }
+
+    /// Adds a verified file of this node's own state; it replaces the oldest.
+    func add(_ job: StateFileJob) {
+        check(newest.map { $0.index < job.file.index } ?? true, "a new state file covers more")
+        if !isPlanted("logMarkStays") { logMark = job.logMark }
+        changesAtSave = job.changes
+        files.append(job.file)
+        while files.count > 2 { discardOldest() }
+        discardUnusable(except: job.file.name)
+    }
+
+    /// Replaces all files with one that was installed. The log no longer continues the earlier ones.
+    func replaceAll(with file: StateFile) {
+        toDiscard += files.map(\.name)
+        files = [file]
+        discardUnusable(except: file.name)
+        logMark = disk.log.writtenBytes
+        changesAtSave = replica.machine.changes
+    }
+
+    private func discardUnusable(except name: FileName) {
+        toDiscard += unusable.filter { $0 != name }
+        unusable.removeAll()
+    }
+
+    func discard(_ name: FileName) { toDiscard.append(name) }
+    func discardOldest() { toDiscard.append(files.removeFirst().name) }
+
+    /// Removes the discarded files that are not being read.
+    func removeDiscarded(unless isRead: (FileName) -> Bool) {
+        toDiscard.removeAll { name in
+            if isRead(name) { return false }
+            disk.emit(.discard(name: name))
+            return true
+        }
+    }
+
+    // MARK: damage
+
+    /// A new file replaces the damaged one as soon as there is a new entry.
+    func noteDamage(to file: StateFile) {
+        meets("stateFileGivenUp")
+        files.removeAll { $0 == file }
+        unusable.append(file.name)
+        isWanted = true
+        // Any entry gives the next file another name.
+        if wouldReplaceOnlyFile { proposer.propose(.nodeBack) }
+        context.isTurnWanted = true
+    }
+
+    /// Only applied entries are read from the disk, so their effects are in memory and the node can continue. It abandons the existing segments
+    /// and writes a state file that covers them; peers that need those entries get the file.
+    func noteLogDamage(_ reason: String) {
+        if logDamage != nil { return }
+        logDamage = reason
+        retryAt = context.now.instant
+        context.log(
+            .error,
+            "\(reason). The node goes on with the state in its memory and writes a state file that takes the place of this part of the log; don't "
+                + "stop it before 'kvctl status' is without a warning")
+        disk.log.leaveSegments()
+        disk.noteAppend()
+        context.isTurnWanted = true
+    }
+
+    func noteLogRepaired() {
+        logDamage = nil
+        context.log(.notice, "a state file has taken the place of the part of the log that can't be read")
+    }
+}

@@ -1,0 +1,186 @@
+import Base
+import Consensus
+import Database
+import Storage
+
+/// Replaces this node's state machine with one from another node's state file (Raft paper, Figure 13), and takes a diverged one out of service.
+final class StateInstaller: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private let proposer: Proposer
+    private let scripts: ScriptSupervisor
+    private let digests: DigestCheck
+    private let absentNodes: AbsentNodeTracker
+    private let snapshots: SnapshotCoordinator
+    private let applier: Applier
+    private let store: StateFileStore
+    private let verifier: ReloadVerifier
+    private let saver: StateFileSaver
+    /// Replaced state machines, while they are freed in steps.
+    private(set) var retired: [StateMachine] = []
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
+        _ scripts: ScriptSupervisor, _ digests: DigestCheck, _ absentNodes: AbsentNodeTracker, _ snapshots: SnapshotCoordinator,
+        _ applier: Applier, _ store: StateFileStore, _ verifier: ReloadVerifier, _ saver: StateFileSaver
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.entries = entries
+        self.proposer = proposer
+        self.scripts = scripts
+        self.digests = digests
+        self.absentNodes = absentNodes
+        self.snapshots = snapshots
+        self.applier = applier
+        self.store = store
+        self.verifier = verifier
+        self.saver = saver
+    }
+
+    /// Connects a loaded state machine to this node. Start-up and installation both call this, so that neither forgets a step.
+    func adoptStateMachine() {
+        let machine: StateMachine = replica.machine
+        let isInstall: Bool = context.statistics.stateFilesInstalled > 0
+        replica.followClusterVersion()
+        machine.loadLibraries()
+        scripts.meterScripts(of: machine)
+        // Recovery has set this already if it stopped inside a script.
+        if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptStretch) }
+        if !isInstall || !isPlanted("installWithoutAudience") {
+            machine.execution.deliveries.audience = (context.id, context.incarnation)
+        }
+        if !isInstall || !isPlanted("installForgetsRemoved") { absentNodes.trackRemovedNodes() }
+    }
+
+    // MARK: divergence
+
+    func prepareTurn() {
+        if digests.hasFindings { actOnDigests() }
+    }
+
+    func actOnDigests() {
+        for finding in digests.takeFindings() {
+            switch finding {
+            case .confirmed(let index): context.log(.debug, "a majority has this node's digest at entry \(index)")
+            case .peerDiverged(let peer, let index):
+                context.log(.error, "node \(peer) has diverged from the majority at entry \(index); it resyncs by itself")
+            case .conflict(let text):
+                context.log(.error, "\(text). No data is discarded unless the remaining voters make a majority")
+            case .diverged(let index, let own, let majority):
+                markDiverged("its digest at entry \(index) is \(own.shortText), the majority has \(majority.shortText)")
+            }
+        }
+    }
+
+    /// Stops serving until a state file of another node is installed. The mark is in the log, so it survives a restart.
+    func markDiverged(_ reason: String) {
+        context.log(
+            .error,
+            "this node's data has diverged: \(reason). It refuses commands until it has resynced from the leader. "
+                + "Check this machine's RAM and disk")
+        beginResync()
+        replica.resync?.markDiverged(reason)
+        disk.log.append(isDiverged: true)
+        disk.noteAppend()
+    }
+
+    /// Stops everything that uses the state machine.
+    private func beginResync() {
+        if replica.resync != nil { return }
+        replica.resync = Resync()
+        if replica.machine.isSuspended {
+            replica.machine.dropSuspended()
+            replica.sink.scriptWasDropped()
+            snapshots.failDeferredParts()
+        }
+        saver.cancelForInstall()
+        digests.reset()
+        verifier.abort("ERR a state file of the leader is replacing this node's state; try again")
+        context.isTurnWanted = true
+    }
+
+    /// While resyncing: turns an append into a heartbeat if the backlog is full. The leader sends the entries again later.
+    func limitBacklog(_ message: inout Message) {
+        guard case .append = message.body, !applier.committed.isEmpty, replica.raft.log.cachedBytes > Resync.backlogBytesMax
+        else { return }
+        message.body = .heartbeat(.init(commitIndex: .zero, readRound: 0))
+    }
+
+    // MARK: installation
+
+    /// Frees the old keys, in steps, before the new ones are loaded: a node needs memory for one state, not two. True when they are gone.
+    ///
+    /// The node's own files and log stay until the installation, so a crash in between loses nothing.
+    func freeCurrentState() -> Bool {
+        if replica.resync == nil {
+            // Commands that are known to be committed still get their replies.
+            applier.applyCommitted()
+            beginResync()
+        }
+        let machine: StateMachine = replica.machine
+        // A snapshot part that is being written would keep the keys alive anyway.
+        if machine.openRecords > 0 { return false }
+        replica.resync?.freeKeys(of: machine)
+        machine.freeDropped()
+        if machine.hasDropped { context.isTurnWanted = true }
+        return !machine.hasDropped
+    }
+
+    /// Whether Raft can move its applied index to `index` now. A resyncing node keeps replicating, so its log may have passed the file.
+    func canInstall(through index: LogIndex) -> Bool {
+        if index > replica.raft.commitIndex { return replica.raft.role != .leader }
+        return index <= min(replica.raft.durableIndex, applier.committed.last?.index ?? .zero)
+    }
+
+    func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
+        guard let file = fetching.file else { unreachable("an installed file is complete") }
+        store.fetching = nil
+        replica.installed(file, configuration: isPlanted("installWithoutMembers") ? nil : fetching.writer?.header.configuration)
+        // After the log's new base: from then on no start can use the diverged files.
+        disk.log.append(isDiverged: false)
+        disk.noteAppend()
+        if replica.isDiverged { context.log(.notice, "this node has resynced and serves clients again") }
+        let took: UInt64 = (context.now.instant - fetching.began).rawValue / 1_000_000
+        context.log(
+            .notice,
+            "installed the state file of node \(fetching.from) through entry \(file.index): \(file.byteCount >> 10) KiB, \(took) ms"
+        )
+        context.statistics.stateFilesInstalled += 1
+        replaceState(with: machine)
+        store.replaceAll(with: file)
+        context.isTurnWanted = true
+    }
+
+    /// This node's proposals keep their numbers, and the new state says how many of them were executed.
+    private func replaceState(with machine: StateMachine) {
+        let old: StateMachine = replica.machine
+        check(machine.appliedIndex == replica.raft.appliedIndex, "the state machine is at Raft's applied index")
+        applier.skip(through: machine.appliedIndex)
+        let error: String = "ERR a state file of the leader took the place of the state; try again"
+        verifier.abort(error)
+        saver.stateWasReplaced(error: error)
+        replica.replaceMachine(with: machine)
+        adoptStateMachine()
+        entries.stateFileInstalled(through: machine.appliedIndex)
+        replica.sink.stateMachineReplaced(old)
+        old.abandon()
+        retired.append(old)
+        proposer.followStateMachine()
+    }
+
+    func freeRetiredState() {
+        guard let machine = retired.first, !isPlanted("replacedStateStays") else { return }
+        if machine.hasDropped {
+            machine.freeDropped()
+            context.isTurnWanted = true
+        } else {
+            retired.removeFirst()
+        }
+    }
+
+    var leak: String? { retired.isEmpty ? nil : "a replaced state that is not freed" }
+}

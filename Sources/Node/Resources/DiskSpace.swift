@@ -1,0 +1,234 @@
+import Base
+import Consensus
+import Database
+import RESP
+import Storage
+
+/// Tracks free disk space and decides which writes to refuse.
+///
+/// A node reserves the space for its next state file, because only that lets it shorten its log. When no quorum has its reserve, writes that may
+/// grow the data are refused; reads, deletes and expiry continue. Writes resume by themselves when there is space (`SpaceReclaimer`).
+final class DiskSpace: NodeComponent {
+    private static let checkInterval: Nanoseconds = .milliseconds(1_000)
+    private static let reserveMin: UInt64 = 1 << 20
+    /// Bytes that may wait for a log segment. A node that has more exits.
+    private static let pendingBytesMax: Int = 256 << 20
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let store: StateFileStore
+    private let archive: SnapshotArchive
+    private(set) var own: DiskSpaceReport = DiskSpaceReport()
+    private(set) var refused: RefusedWrites = .nothing
+    /// The log's next segment could not be created.
+    private var lacksSegment: Bool = false
+    private var checkAt: Instant?
+    /// `WriteAheadLog.writtenBytes` at the last measurement.
+    private var writtenAtMeasurement: Int = 0
+    private var hasLoggedExhaustion: Bool = false
+    private let innerArguments: Arguments = Arguments()
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ store: StateFileStore,
+        _ archive: SnapshotArchive
+    ) {
+        self.context = context
+        self.disk = disk
+        self.transport = transport
+        self.replica = replica
+        self.store = store
+        self.archive = archive
+    }
+
+    var deadline: Instant { checkAt ?? .never }
+
+    /// Takes a measurement of the driver; there are several per second.
+    func measured(free: UInt64, fileSystem: UInt64) {
+        (own.free, own.fileSystem) = (free + UInt64(archive.space.measured()), fileSystem)
+        let segmentBytes: Int = context.options.log.segmentBytes
+        // What is written before the next measurement takes space in the log and in the state file.
+        let growth: Int = disk.log.writtenBytes - writtenAtMeasurement
+        writtenAtMeasurement = disk.log.writtenBytes
+        own.needed = DiskSpace.reserveMin + UInt64(stateFileReserve + min(replica.machine.usedMemory, segmentBytes) + 4 * growth)
+        if lacksSegment && free > own.needed + UInt64(segmentBytes) { checkAt = context.now.instant }
+        dropSnapshotPartsForReserve()
+        evaluate()
+    }
+
+    /// Two state files are kept beside the one being written, and the log can't be shortened without them.
+    private var stateFileReserve: Int {
+        let state: Int = replica.machine.usedMemory
+        return max(state, state * (3 - min(store.files.count, 2)) - store.writingBytes)
+    }
+
+    /// The sum of the reserves of all nodes on a file system.
+    func reserve(on report: DiskSpaceReport) -> UInt64 {
+        ([own] + transport.peers.map(\.diskSpace)).reduce(0) { $0 + ($1.fileSystem == report.fileSystem ? $1.needed : 0) }
+    }
+
+    /// Takes the failure to create a log segment; false if the operation was something else.
+    func segmentRefused(_ operation: UInt64, _ reason: String) -> Bool {
+        guard disk.log.segmentRefused(operation) else { return false }
+        if !context.lifecycle.isIncarnationDurable { exitForLackOfSpace(reason) }
+        // If dropping snapshot parts may help, the log tries once more before the node counts as low on space.
+        let partBytes: Int = archive.partBytes
+        dropSnapshotPartsForReserve()
+        if archive.partBytes == partBytes { lacksSegment = true }
+        checkAt = context.now.instant + DiskSpace.checkInterval
+        evaluate()
+        return true
+    }
+
+    private func exitForLackOfSpace(_ reason: String) {
+        context.log(
+            .error,
+            "no space left: \(reason); the node stops so that nothing acknowledged is lost; free space and start it again")
+        context.effects.exit = Node.diskFailed
+    }
+
+    /// Runs the periodic check if it is due. Returns whether the node should try to reclaim space now.
+    func runDueCheck() -> Bool {
+        guard let due = checkAt, due <= context.now.instant else { return false }
+        checkAt = own.level == .sufficient && refused == .nothing ? nil : context.now.instant + DiskSpace.checkInterval
+        disk.log.askForSegments()
+        if disk.log.isSpareReady { lacksSegment = false }
+        if disk.log.pendingBytes > DiskSpace.pendingBytesMax {
+            exitForLackOfSpace("\(disk.log.pendingBytes) bytes wait for a place in the log")
+            return false
+        }
+        evaluate()
+        if own.level == .exhausted && !hasLoggedExhaustion {
+            hasLoggedExhaustion = true
+            context.log(
+                .error,
+                "no space left for the next part of the log: the node stands still until there is some. Free space, or delete data"
+            )
+        }
+        return own.level != .sufficient
+    }
+
+    /// Recomputes this node's level, and which writes the cluster can take.
+    func evaluate() {
+        let (before, shared, log) = (own.level, reserve(on: own), disk.log)
+        disk.noteLog(isBlocked: log.isWithoutPlace)
+        if log.isWithoutPlace {
+            own.level = .exhausted
+        } else {
+            // Hysteresis: a disk that was low needs a quarter more.
+            let wanted: UInt64 = before == .sufficient ? shared : shared + shared / 4
+            own.level = own.fileSystem != 0 && own.free < wanted || lacksSegment ? .low : .sufficient
+        }
+        log.keepsFewSpares = own.level != .sufficient
+        // The log must not take the space of the next state file. If that file does not fit anyway, the log may have the rest, so that
+        // clients can delete data.
+        let free: Int = Int(clamping: own.free)
+        let forLog: Int = free >= replica.machine.usedMemory - store.writingBytes ? max(0, free - stateFileReserve) : free
+        log.segmentsAllowed = own.level == .sufficient || own.fileSystem == 0 ? nil : forLog / context.options.log.segmentBytes
+        if own.level != before {
+            checkAt = checkAt ?? context.now.instant
+            context.isTurnWanted = true
+            let numbers: String = "\(own.free >> 20) MiB are free, the reserve is \((shared >> 20) + 1) MiB, and \(usageText)"
+            if own.level == .sufficient {
+                hasLoggedExhaustion = false
+                context.log(.notice, "the disk has room again: \(numbers)")
+            } else if before == .sufficient {
+                context.log(.warning, "the disk is nearly full: \(numbers). Free space, or delete data")
+            }
+        }
+        evaluateCluster()
+    }
+
+    /// A minority with full disks does not stop the others.
+    private func evaluateCluster() {
+        let worst: DiskSpaceReport.Level = transport.connectedPeers.reduce(own.level) { max($0, $1.diskSpace.level) }
+        var wanted: RefusedWrites = .nothing
+        if worst != .sufficient, !hasQuorum(atWorst: .sufficient) { wanted = .growing }
+        if worst == .exhausted, !hasQuorum(atWorst: .low) { wanted = .all }
+        if wanted == refused { return }
+        refused = wanted
+        checkAt = checkAt ?? context.now.instant
+        switch refused {
+        case .nothing: context.log(.notice, "all writes are taken again: \(shortageText)")
+        case .growing: context.log(.warning, "writes that may make the data grow are refused: \(shortageText)")
+        case .all: context.log(.warning, "writes are refused: \(shortageText)")
+        }
+    }
+
+    private func hasQuorum(atWorst level: DiskSpaceReport.Level) -> Bool {
+        let peers: [Peer] = transport.connectedPeers
+        return replica.raft.configuration.isQuorum { member in
+            member == context.id ? own.level <= level : peers.contains { $0.id == member && $0.diskSpace.level <= level }
+        }
+    }
+
+    // MARK: snapshots
+
+    /// The free space that snapshot parts never take: the reserve with the margin at which writes resume, and the log's next segment if the
+    /// log needs one. So parts are dropped before a write is refused.
+    var deniedToSnapshots: UInt64 {
+        let reserve: UInt64 = reserve(on: own)
+        return reserve + reserve / 4 + UInt64(disk.log.isSpareReady ? 0 : context.options.log.segmentBytes)
+    }
+
+    /// Drops stored parts, oldest first, until the disk has the space that snapshots must leave free. False if that is not enough.
+    @discardableResult func dropSnapshotPartsForReserve() -> Bool {
+        if own.fileSystem == 0 { return true }
+        // Nodes that share a disk write their parts at the same time.
+        let writers: Int = 1 + transport.peers.count { $0.diskSpace.fileSystem == own.fileSystem }
+        while own.free < deniedToSnapshots + UInt64(archive.space.writtenBytes * writers) {
+            guard let (id, bytes) = archive.dropOldestPart() else { return false }
+            own.free += UInt64(bytes)
+            context.isTurnWanted = true
+            context.channelEvents?.append(.partDropped(id))
+            context.log(.notice, "snapshot \(id): dropped this node's part of \(bytes >> 10) KiB to keep the disk reserve free")
+        }
+        return true
+    }
+
+    // MARK: admission of commands
+
+    /// The error for a command that is refused because disks are full; nil if it is admitted.
+    func refusal(of command: Command, _ arguments: Arguments) -> String? {
+        guard refused != .nothing, command.scope(of: arguments) == .write else { return nil }
+        return refused == .growing && !mayGrow(command, arguments) ? nil : error
+    }
+
+    func mayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
+        var (command, arguments) = (command, arguments)
+        if command.kind == .once {
+            innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
+            guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
+            (command, arguments) = (inner, innerArguments)
+        }
+        // Workers that drain a queue free space.
+        if command.movesElement { return false }
+        return command.flags.contains(.denyOOM)
+            || command.categories.contains(.scripting) && replica.machine.scriptMayGrow(command, arguments)
+    }
+
+    // MARK: texts
+
+    var error: String {
+        "DISKFULL \(shortageText); \(usageText). The command was not executed. Delete data or free disk space, and writes resume"
+    }
+
+    /// How much space this node's files take.
+    var usageText: String {
+        let stateFiles: Int = store.files.reduce(store.writingBytes) { $0 + $1.byteCount }
+        let parts: Int = archive.jobs.reduce(archive.partBytes) { $0 + $1.writer.byteCount }
+        return "node \(context.id) uses \(disk.log.diskBytes >> 20) MiB for its log, \(stateFiles >> 20) MiB for state files and "
+            + "\(parts >> 20) MiB for snapshot parts"
+    }
+
+    /// Which nodes are low on space.
+    private var shortageText: String {
+        let reports: [(NodeID, DiskSpaceReport)] = transport.connectedPeers.map { ($0.id, $0.diskSpace) } + [(context.id, own)]
+        let low: [(NodeID, DiskSpaceReport)] = reports.filter { $0.1.level != .sufficient }
+        if low.isEmpty { return "the disks have room" }
+        return low.ordered { $0.0 < $1.0 }.map { node, report in
+            "node \(node) has \(report.free >> 20) MiB of disk free and needs a reserve of \((reserve(on: report) >> 20) + 1) MiB"
+        }.joined(separator: ", ")
+    }
+}

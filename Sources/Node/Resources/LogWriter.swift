@@ -1,0 +1,76 @@
+import Base
+import Consensus
+import Storage
+
+/// Writes what a turn appended to the write-ahead log, and reports it when it is durable.
+final class LogWriter: NodeComponent {
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let rejoin: RejoinGuard
+    private let peers: PeerRouter
+    private let clients: ClientTable
+    private let recorder: CommandRecorder
+    private var write: (operation: UInt64, since: Instant)?
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ rejoin: RejoinGuard, _ peers: PeerRouter,
+        _ clients: ClientTable, _ recorder: CommandRecorder
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.rejoin = rejoin
+        self.peers = peers
+        self.clients = clients
+        self.recorder = recorder
+    }
+
+    func finishTurn() {
+        sealIfIdle()
+        if let operation = disk.log.flush(into: &context.effects.disk) { write = (operation, context.now.instant) }
+    }
+
+    /// Without a seal, damage to the last frame of an idle log would look like a torn write (docs/internals/log-format.md).
+    private func sealIfIdle() {
+        guard let since = disk.appendedAt, disk.log.isIdle, context.now.instant - since > .milliseconds(1000) else { return }
+        disk.seal(commitIndex: replica.raft.commitIndex)
+    }
+
+    /// Takes every completion that no other component has taken.
+    func diskCompleted(_ operation: UInt64) -> Bool {
+        if let write, write.operation == operation {
+            recorder.noteLatency("log-write", context.now.instant - write.since)
+            self.write = nil
+        }
+        var durable: [WriteAheadLog.Durable] = []
+        disk.log.completed(number: operation, durable: &durable)
+        for item in durable {
+            switch item {
+            case .persist(let group, let sequence):
+                check(group == replica.id, "a write belongs to a group of this node")
+                replica.persisted(sequence)
+            case .incarnation(let started):
+                if rejoin.needsNewIncarnation {
+                    context.effects.exit = 1
+                    return true
+                }
+                check(started == context.incarnation, "an incarnation writes only its own start")
+                context.lifecycle.isIncarnationDurable = true
+                activate()
+            case .standing:
+                check(context.lifecycle.awaitedRecords > 0, "only an awaited record is reported")
+                context.lifecycle.awaitedRecords -= 1
+                if !rejoin.needsNewIncarnation && context.lifecycle.awaitedRecords == 0 { activate() }
+            }
+        }
+        return true
+    }
+
+    /// Processes the input that arrived while the node was not allowed to answer.
+    private func activate() {
+        context.isTurnWanted = true
+        clients.resumeAll()
+        peers.resumeLinks()
+    }
+}

@@ -1,0 +1,53 @@
+import Base
+import Consensus
+
+/// Gets disk space back while it is low, by writing state files so that the log can be trimmed.
+final class SpaceReclaimer: NodeComponent {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let entries: EntryBuilder
+    private let reads: ReadIndexQueue
+    private let store: StateFileStore
+    private let saver: StateFileSaver
+    private let space: DiskSpace
+    private var lastSaveRequestAt: Instant = Instant(nanoseconds: 0)
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ reads: ReadIndexQueue,
+        _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.entries = entries
+        self.reads = reads
+        self.store = store
+        self.saver = saver
+        self.space = space
+    }
+
+    func finishTurn() {
+        if space.runDueCheck() { reclaim() }
+    }
+
+    private func reclaim() {
+        let now: Instant = context.now.instant
+        saver.dropOlderFileIfSaveFailed()
+        if space.own.level == .exhausted { saver.saveWithoutDelay() }
+        if store.writing == nil, now >= store.retryAt,
+            now - lastSaveRequestAt > Nanoseconds(context.options.stateFiles.retryDelay.rawValue / 5)
+        {
+            lastSaveRequestAt = now
+            store.isWanted = true
+            // Both kept files should hold the current, smaller state, and each needs an index of its own.
+            entries.wantsEmptyEntry = !store.hasUnsavedEntries
+        }
+        reads.refuseOverdueIfDiskIsStuck()
+        if space.own.level == .exhausted, replica.raft.role == .leader,
+            transport.connectedPeers.contains(where: { $0.diskSpace.level <= .low })
+        {
+            _ = replica.transferLeadership(to: nil)
+        }
+    }
+}

@@ -1,0 +1,217 @@
+import Base
+import Consensus
+import DistributedSnapshot
+import Storage
+
+/// Connects the `SnapshotParticipant` to the links, the reply gate and the part writer (docs/design.md, section 7).
+///
+/// The participant hears of every channel and every frame, and its effects are executed before anything else is sent or received. The algorithm
+/// itself is not here.
+final class SnapshotCoordinator: NodeComponent {
+    private let context: NodeContext
+    private let transport: PeerTransport
+    private let replica: Replica
+    private let proposer: Proposer
+    private let gate: ReplyGate
+    private let archive: SnapshotArchive
+    private let parts: SnapshotPartWriter
+    private var participant: SnapshotParticipant
+    private var isExecutingEffects: Bool = false
+    /// Parts that were recorded in the middle of a script. Their view of the database is taken when its entry is applied.
+    private var deferred: [(id: SnapshotID, state: LocalState, part: SnapshotPart?)] = []
+    /// For simulations that continue from a cut: its in-flight frames, to be sent first on the first link to each node.
+    var framesToSendFirst: [(to: NodeID, type: PeerFrameType, payload: [UInt8])] = []
+
+    init(
+        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
+        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter
+    ) {
+        self.context = context
+        self.transport = transport
+        self.replica = replica
+        self.proposer = proposer
+        self.gate = gate
+        self.archive = archive
+        self.parts = parts
+        var options: SnapshotOptions = context.options.snapshots
+        options.node = context.id
+        options.incarnation = context.incarnation
+        participant = SnapshotParticipant(options: options, now: context.now.instant)
+    }
+
+    var openIDs: [SnapshotID] { participant.openIDs }
+    func newestIncarnation(of peer: NodeID) -> Incarnation { inPlace(&participant) { $0.newestRun(of: peer) } }
+    var activeDeadline: Instant { inPlace(&participant) { $0.nextDeadline } }
+    var leak: String? { participant.recordedBytes == 0 && parts.isIdle ? nil : "work on snapshots" }
+
+    // MARK: channels
+
+    func channelOpened(to peer: NodeID, incarnation: Incarnation, on link: PeerLink) {
+        context.channelEvents?.append(.opened(link.id))
+        update { $0.channelOpened(peer, incarnation: incarnation, now: context.now.instant) }
+        guard transport.links[link.id.rawValue] != nil else { return }
+        for frame in framesToSendFirst where frame.to == peer {
+            transport.sendCounted(frame.type, to: peer, on: link) { $0.append(frame.payload) }
+        }
+        framesToSendFirst.removeAll { $0.to == peer }
+    }
+
+    func channelClosed(to peer: NodeID) { update { $0.channelClosed(peer, now: context.now.instant) } }
+
+    /// Counts a frame that is about to be sent.
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID { participant.frameSent(to: peer) }
+
+    /// Whether a frame may be processed. If not, its link is closed.
+    func admits(_ frame: PeerFrame, from peer: NodeID, on link: PeerLink) -> Bool {
+        if update({ $0.frameArrived(from: peer, colour: frame.colour, bytes: frame.bytes) }) == .refuse {
+            transport.close(link)
+            return false
+        }
+        if context.channelEvents != nil {
+            context.channelEvents?.append(.delivered(link.id, checksum: frame.bytes.integer(at: 4, as: UInt32.self)))
+        }
+        return true
+    }
+
+    /// Raft must be drained before this and before `begin`, because both may record the local state.
+    func takeMessage(_ payload: ByteView, from peer: NodeID) {
+        update { $0.messageArrived(from: peer, payload: payload, now: context.now.instant) }
+    }
+
+    // MARK: snapshots
+
+    func begin(_ request: SnapshotRequest) throws(SnapshotRefusal) -> SnapshotID {
+        let id: SnapshotID = try participant.initiate(request, now: context.now)
+        executeEffects()
+        return id
+    }
+
+    /// False if the snapshot is not open, or was begun by another node.
+    func abort(_ id: SnapshotID) -> Bool { update { $0.abort(id, now: context.now.instant) } }
+
+    func afterProposing() {
+        if activeDeadline <= context.now.instant { update { $0.tick(now: context.now.instant) } }
+        parts.advance(report: take)
+    }
+
+    func diskCompleted(_ operation: UInt64) -> Bool { parts.diskCompleted(operation, report: take) }
+    func diskRefused(_ operation: UInt64, _ reason: String) -> Bool { parts.diskRefused(operation, reason, report: take) }
+
+    private func take(_ progress: SnapshotPartWriter.Progress, _ id: SnapshotID) {
+        let now: Instant = context.now.instant
+        switch progress {
+        case .stateWritten(let digest, let bytes): update { $0.recordWritten(id, digest: digest, bytes: bytes, now: now) }
+        case .stored: update { $0.partStored(id, now: now) }
+        case .failed: update { $0.recordFailed(id, now: now) }
+        }
+    }
+
+    // MARK: recording
+
+    /// If the state can't be recorded, the part fails and the node continues.
+    private func record(_ id: SnapshotID) {
+        archive.record(id, now: context.now)
+        // A restore relies on a part's log, and this one lacks entries that the node had acknowledged.
+        if replica.raft.isReturning { return fail(id, "this node came back with less than it had, its part would not be whole") }
+        if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
+        let state = LocalState(context, replica, proposer.queue)
+        // The result of the current entry depends on nothing that arrives from now on, except for the quotas of its script.
+        if replica.machine.isSuspended { deferred.append((id, state, nil)) } else { beginPart(id, state) }
+    }
+
+    private func beginPart(_ id: SnapshotID, _ state: LocalState) {
+        if !parts.begin(id, state) {
+            fail(id, "\(SnapshotPartWriter.viewsMax) records of the state are open, which is the limit")
+        }
+    }
+
+    private func fail(_ id: SnapshotID, _ reason: String) {
+        context.log(.warning, "snapshot \(id): \(reason)")
+        participant.recordFailed(id, now: context.now.instant)
+    }
+
+    /// Call when a script has finished.
+    @inline(__always)
+    func recordDeferredParts() {
+        if !deferred.isEmpty { beginDeferredParts() }
+    }
+
+    private func beginDeferredParts() {
+        let waiting = deferred
+        deferred.removeAll()
+        for (id, var state, part) in waiting {
+            state.advance(to: replica)
+            beginPart(id, state)
+            if let part { channelsEnded(part) }
+        }
+    }
+
+    /// Call when a suspended script is dropped.
+    func failDeferredParts() {
+        for (id, _, _) in deferred { take(.failed, id) }
+        deferred.removeAll()
+    }
+
+    private func channelsEnded(_ part: SnapshotPart) {
+        archive.made(part)
+        for job in archive.jobs where job.id == part.id { job.part = part }
+        for index in deferred.indices where deferred[index].id == part.id { deferred[index].part = part }
+    }
+
+    // MARK: effects
+
+    @inline(__always)
+    private func update<Result>(_ body: (inout SnapshotParticipant) -> Result) -> Result {
+        let result: Result = body(&participant)
+        if participant.hasEffects { executeEffects() }
+        return result
+    }
+
+    /// Effects that an effect causes run after those that were already pending.
+    private func executeEffects() {
+        if isExecutingEffects { return }
+        isExecutingEffects = true
+        defer { isExecutingEffects = false }
+        while participant.hasEffects {
+            for effect in participant.takeEffects() { execute(effect) }
+        }
+    }
+
+    private func execute(_ effect: SnapshotEffect) {
+        switch effect {
+        case .record(let id):
+            record(id)
+            context.channelEvents?.append(.recorded(id))
+        case .send(let peer, let payload):
+            guard let link = transport.openLink(to: peer) else { return }
+            transport.send(.snapshot, colour: participant.colour, on: link) { $0.append(payload) }
+            context.statistics.peerFramesOut += 1
+        case .holdReplies: gate.hold()
+        case .releaseReplies: gate.release()
+        case .reset(let peer, _): if let link = transport.openLink(to: peer) { transport.close(link) }
+        case .partComplete(let part):
+            channelsEnded(part)
+            context.channelEvents?.append(.partMade(part))
+        case .finished(let manifest):
+            parts.write(manifest)
+            context.channelEvents?.append(.concluded(manifest))
+            context.log(.notice, SnapshotCoordinator.describe(manifest))
+        case .ended(let id, let outcome):
+            // A part whose channels have not ended by now will never be complete.
+            if outcome == .aborted || outcome == .unknown || !archive.jobs.contains(where: { $0.id == id && $0.part != nil }) {
+                deferred.removeAll { $0.id == id }
+                parts.cancel(id)
+            }
+            archive.end(id, outcome, now: context.now)
+            context.channelEvents?.append(.ended(id, outcome))
+        case .log(let line): context.log(.warning, line)
+        }
+    }
+
+    private static func describe(_ manifest: SnapshotManifest) -> String {
+        let inFlight: UInt64 = manifest.channels.reduce(0) { $0 + $1.inFlight }
+        let missing: String = manifest.missing.map { "; node \($0.node): \($0.reason)" }.joined()
+        return "snapshot \(manifest.id) is \(manifest.outcome)\(manifest.isStrict ? " and strict" : ""): "
+            + "\(manifest.parts.count) parts, \(inFlight) frames in flight\(missing)"
+    }
+}

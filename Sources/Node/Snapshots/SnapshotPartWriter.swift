@@ -1,0 +1,235 @@
+import Base
+import Consensus
+import Database
+import DistributedSnapshot
+import Storage
+
+/// Writes this node's parts of distributed snapshots, and the manifests of those that it began (docs/design.md, 7.5 and 7.6).
+///
+/// Like a state file, a part is encoded in slices from a point-in-time view, and counts only after it has been read back.
+final class SnapshotPartWriter {
+    enum Progress {
+        case stateWritten(digest: UInt64, bytes: UInt64)
+        case stored
+        case failed
+    }
+    typealias Report = (Progress, SnapshotID) -> Void
+
+    static let viewsMax: Int = StateMachine.recordsMax
+
+    private let context: NodeContext
+    private let disk: Disk
+    private let replica: Replica
+    private let store: StateFileStore
+    private let archive: SnapshotArchive
+    private let space: DiskSpace
+    private let budget: BackgroundBudget
+    private let downloads: SnapshotDownloads
+    private(set) var manifests: [ManifestUnderWay] = []
+
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ archive: SnapshotArchive,
+        _ space: DiskSpace, _ budget: BackgroundBudget, _ downloads: SnapshotDownloads
+    ) {
+        self.context = context
+        self.disk = disk
+        self.replica = replica
+        self.store = store
+        self.archive = archive
+        self.space = space
+        self.budget = budget
+        self.downloads = downloads
+    }
+
+    /// Lists the files of earlier incarnations.
+    func recover(from source: any RecoverySource) throws(StorageError) {
+        archive.recover(
+            try source.list(), size: { try? source.size(of: $0) }, manifest: { manifest(in: $0, of: source) }, now: context.now)
+    }
+
+    /// Nil if the file is damaged or belongs to another node.
+    private func manifest(in name: FileName, of source: any RecoverySource) -> SnapshotManifest? {
+        do throws(StorageError) {
+            let buffer = ByteBuffer()
+            try source.read(name, offset: 0, count: try source.size(of: name), into: buffer)
+            return try SnapshotManifestFile.read(
+                buffer.view, file: name.text, cluster: context.options.clusterID, node: context.id
+            )
+            .manifest
+        } catch {
+            context.log(.warning, "a snapshot's manifest is passed over: \(error)")
+            return nil
+        }
+    }
+
+    func isWriting(_ id: SnapshotID) -> Bool {
+        archive.jobs.contains { $0.id == id } || manifests.contains { $0.manifest.id == id }
+    }
+    var isIdle: Bool { archive.jobs.isEmpty && manifests.isEmpty }
+    var canAdvance: Bool { archive.jobs.contains { canAdvance($0) } }
+
+    /// A part is starting. It must not be refused by a measurement from before the operator freed space.
+    var wantsDiskMeasurement: Bool { archive.jobs.contains { $0.step == .state } }
+
+    // MARK: parts
+
+    /// Returns false if no further point-in-time view can be opened.
+    func begin(_ id: SnapshotID, _ state: LocalState) -> Bool {
+        guard let record = replica.machine.beginRecord() else { return false }
+        let header: StateFileHeader = store.header(
+            index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: replica.raft.configuration,
+            snapshot: id.rawValue)
+        let writer = StateFileWriter(
+            name: SnapshotFile.part(id).name, header: header, chunkBytes: context.options.stateFiles.chunkBytes)
+        budget.begin(stateBytes: replica.machine.usedMemory)
+        archive.jobs.append(SnapshotPartJob(id, record, state, writer))
+        return true
+    }
+
+    func cancel(_ id: SnapshotID) {
+        guard let index = archive.jobs.firstIndex(where: { $0.id == id }) else { return }
+        let job: SnapshotPartJob = archive.jobs.remove(at: index)
+        job.record.cancel()
+        store.discard(job.writer.name)
+        context.isTurnWanted = true
+    }
+
+    /// Does this turn's share of the work.
+    func advance(report: Report) {
+        if downloads.isIdle, !archive.toDiscard.isEmpty,
+            let last = archive.takeDiscarded().map({ disk.emit(.discard(name: $0)) }).last
+        {
+            archive.space.requestedRemoval(through: last)
+        }
+        if isIdle { return }
+        verifyManifests()
+        for job in archive.jobs { if let file = job.readBack { disk.readMore(file) } }
+        if budget.slice == 0 { return }
+        for job in archive.jobs where canAdvance(job) {
+            let bytes: Int = budget.slice / archive.jobs.count + 1
+            if let file = job.readBack { verify(file, of: job, bytes, report) } else { encode(job, bytes, report) }
+        }
+    }
+
+    private func canAdvance(_ job: SnapshotPartJob) -> Bool {
+        job.canAdvance && job.underWay.count < context.options.stateFiles.operationsMax
+    }
+
+    private func encode(_ job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
+        let (stepBefore, bytesBefore) = (job.step, job.writer.byteCount)
+        job.advance(budgetBytes: budgetBytes)
+        archive.space.wrote(job.writer.byteCount - bytesBefore)
+        if !space.dropSnapshotPartsForReserve() {
+            let reason: String =
+                "the part does not fit: snapshots must leave \((space.deniedToSnapshots >> 20) + 1) MiB of the disk free, and "
+                + "\(space.usageText). Free disk space or delete data"
+            return fail(job, reason, report)
+        }
+        job.underWay += disk.emit(job.writer.takeOperations())
+        if job.step == .written {
+            let operation: UInt64 = disk.emit(job.writer.publish)
+            job.publication = operation
+            job.underWay.append(operation)
+        }
+        if stepBefore == .database, job.step == .channels, let digest = job.record.digest {
+            report(.stateWritten(digest: digest.high ^ digest.low, bytes: job.writer.payloadBytes), job.id)
+        }
+    }
+
+    private func verify(_ file: FileReadBack, of job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
+        do throws(StorageError) {
+            guard try file.advance(budgetBytes: budgetBytes) == .whole else { return disk.readMore(file) }
+            let found = try file.finish()
+            let part = try SnapshotPartFile(
+                file: file.name.text, found.header, state: file.section(.group), found.machine, digest: found.digest,
+                channels: file.section(.channels))
+            guard found.header == job.writer.header, found.digest == job.record.digest, part.part.id == job.id else {
+                throw file.wrong("it holds another state than the one that was recorded")
+            }
+            succeed(job, report)
+        } catch {
+            fail(job, "the part is not what was written: \(disk.noteFailure(of: file, error))", report)
+        }
+    }
+
+    private func succeed(_ job: SnapshotPartJob, _ report: Report) {
+        archive.jobs.removeAll { $0 === job }
+        archive.stored(part: job.id, bytes: job.writer.byteCount)
+        context.channelEvents?.append(.partStored(job.id))
+        report(.stored, job.id)
+    }
+
+    private func fail(_ job: SnapshotPartJob, _ reason: String, _ report: Report) {
+        context.log(.error, "snapshot \(job.id): \(reason)")
+        cancel(job.id)
+        report(.failed, job.id)
+    }
+
+    // MARK: manifests
+
+    func write(_ manifest: SnapshotManifest) {
+        archive.conclude(manifest, now: context.now)
+        if manifest.outcome == .aborted { return }
+        let machine: StateMachine = replica.machine
+        let header: StateFileHeader = store.header(
+            index: machine.appliedIndex, term: machine.appliedTerm, time: machine.time, configuration: replica.raft.configuration,
+            snapshot: manifest.id.rawValue)
+        var writer = StateFileWriter(name: SnapshotFile.manifest(manifest.id).name, header: header)
+        let buffer = ByteBuffer()
+        manifest.encode(into: buffer)
+        writer.append(buffer.view, to: .manifest)
+        writer.finish()
+        let steps: [UInt64] = disk.emit(writer.takeOperations())
+        manifests.append(
+            ManifestUnderWay(steps: steps, number: disk.emit(writer.publish), manifest: manifest, file: disk.readBack(writer)))
+    }
+
+    /// Manifests are small, so each is read back at once.
+    private func verifyManifests() {
+        for stored in manifests where stored.isPublished {
+            do throws(StorageError) {
+                disk.readMore(stored.file)
+                guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .whole else { continue }
+                guard SnapshotManifest(decoding: stored.file.section(.manifest)) == stored.manifest else {
+                    throw stored.file.wrong("it holds another manifest")
+                }
+                archive.stored(manifest: stored.manifest.id, bytes: stored.file.byteCount)
+            } catch {
+                let reason: String = disk.noteFailure(of: stored.file, error)
+                context.log(.error, "snapshot \(stored.manifest.id): the manifest is not what was written: \(reason)")
+                store.discard(stored.file.name)
+            }
+            manifests.removeAll { $0.number == stored.number }
+        }
+    }
+
+    // MARK: disk operations
+
+    func diskCompleted(_ operation: UInt64, report: Report) -> Bool {
+        archive.space.completed(operation)
+        if let index = manifests.firstIndex(where: { $0.number == operation }) {
+            manifests[index].isPublished = true
+            context.isTurnWanted = true
+            return true
+        }
+        guard let job = archive.jobs.first(where: { $0.underWay.contains(operation) }) else { return false }
+        job.underWay.removeAll { $0 == operation }
+        context.isTurnWanted = true
+        if job.publication == operation {
+            check(job.step == .written && job.record.isComplete, "a durable part is complete")
+            if isPlanted("trustUnread") { succeed(job, report) } else { job.readBack = disk.readBack(job.writer) }
+        }
+        return true
+    }
+
+    func diskRefused(_ operation: UInt64, _ reason: String, report: Report) -> Bool {
+        if let index = manifests.firstIndex(where: { $0.number == operation || $0.steps.contains(operation) }) {
+            context.log(
+                .error, "snapshot \(manifests.remove(at: index).manifest.id): the manifest could not be written: \(reason)")
+            return true
+        }
+        guard let job = archive.jobs.first(where: { $0.underWay.contains(operation) }) else { return false }
+        fail(job, "the part could not be written: \(reason)", report)
+        return true
+    }
+}
