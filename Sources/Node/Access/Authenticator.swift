@@ -91,7 +91,7 @@ final class Authenticator: NodeComponent {
     func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool) {
         for id in ids {
             guard let connection = clients[id], let asked = connection.login.asked.take(), isConfirmed else { continue }
-            connection.login.confirmed = isPlanted("loginConfirmedForGood") ? UInt64.max : asked
+            connection.login.confirmed = asked
             if connection.login.since < asked && !users.awaitsFirstUsers { settleLogin(connection) }
             if connection.login.isWaiting { clients.resume(id) }
             connection.login.isWaiting = false

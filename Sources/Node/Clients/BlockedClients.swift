@@ -79,7 +79,6 @@ final class BlockedClients: NodeComponent {
     /// - Parameter delivery: the number of the pending delivery in the reply; 0 for none.
     func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
         guard let connection = clients.open(number) else { return }
-        if isPlanted("serveTwice") && !connection.isBlocked { return }
         check(connection.proposalsInFlight > 0, "a command is answered once")
         if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
         if delivery != 0 && !proposer.holdsDeliveryLease { return claim(delivery, connection, reply) }
@@ -135,7 +134,7 @@ final class BlockedClients: NodeComponent {
     /// Confirms the deliveries whose replies have been sent. Later ones wait for as long as the client takes to read.
     func confirmSent(_ connection: ClientConnection) {
         let sent = connection.pendingDeliveries.prefix {
-            $0.end <= connection.output.passed || isPlanted("confirmUnsentHandover")
+            $0.end <= connection.output.passed
         }
         if sent.isEmpty { return }
         proposer.propose(.handedOver, sent.map(\.number))
@@ -152,7 +151,7 @@ final class BlockedClients: NodeComponent {
     func claimAnswered(_ number: UInt64, isGranted: Bool) {
         guard let connection = clients.open(number), let (delivery, reply) = connection.claimed else { return }
         connection.claimed = nil
-        if !isGranted && !isPlanted("refusedClaimCounts") || context.lifecycle.hasEndedIncarnation {
+        if !isGranted || context.lifecycle.hasEndedIncarnation {
             return closeUnanswered(connection)
         }
         reply.withView { reply in

@@ -205,12 +205,12 @@ final class ClientReplies: ReplySink {
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
         monitors.configure(machine)
-        if !isPlanted("installStopsTracking") { machine.tellsOfChanges = old.tellsOfChanges }
+        machine.tellsOfChanges = old.tellsOfChanges
         // This node has not seen what changed in between.
-        if !isPlanted("installKeepsCaches") { tracker.invalidateAll() }
-        if !isPlanted("keepUnknown") { closeClientsWithUnknownReplies(machine) }
+        tracker.invalidateAll()
+        closeClientsWithUnknownReplies(machine)
         authenticator.followUsers()
-        deliveries.sendMissedMessages(after: isPlanted("installSkipsMissed") ? machine.changes : old.changes)
+        deliveries.sendMissedMessages(after: old.changes)
     }
 
     /// A state file says which of this node's commands were executed, but not what they replied. Their connections are closed, which leaves the

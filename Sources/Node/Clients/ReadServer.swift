@@ -63,7 +63,7 @@ final class ReadServer: NodeComponent {
     // MARK: taking
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if connection.proposalsInFlight > 0 && !isPlanted("overtakeWrites") {
+        if connection.proposalsInFlight > 0 {
             // It must see the connection's unanswered writes, so it follows them through the log.
             meets("readBehindWrites")
             return writes.take(command, arguments, from: connection)
@@ -143,7 +143,7 @@ final class ReadServer: NodeComponent {
         machine.execution.notesUse = !connection.isNoTouch
         clients.limitReply(connection)
         machine.read(
-            command, arguments: arguments, database: database, readTime: isPlanted("ownClock") ? context.now.wall : batch.wall,
+            command, arguments: arguments, database: database, readTime: batch.wall,
             random: context.random.next(), reply: connection.writer, user: connection.login.user,
             connection: connection.id.rawValue)
         machine.execution.notesUse = true

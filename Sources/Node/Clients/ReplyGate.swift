@@ -26,7 +26,7 @@ final class ReplyGate: NodeComponent {
     func output(of id: ConnectionID) -> ByteBuffer? {
         guard let client = clients[id] else { return nil }
         // A connection that the driver is closing gets no more replies, so its output is older than the hold.
-        if !isHolding || client.isLeaving || isPlanted("holdLeaks") { return client.output }
+        if !isHolding || client.isLeaving { return client.output }
         if !client.output.isEmpty && !client.isListedForOutput {
             client.isListedForOutput = true
             heldOutput.append(id)
@@ -43,8 +43,8 @@ final class ReplyGate: NodeComponent {
     func release() {
         guard let since = heldSince.take() else { unreachable("only held replies are released") }
         context.statistics.holdTime.record(context.now.instant - since)
-        for id in heldOutput where clients[id] != nil && !isPlanted("heldRepliesStay") { context.effects.clientOutput.append(id) }
-        for id in heldCloses where clients[id] != nil && !isPlanted("heldClosesLost") {
+        for id in heldOutput where clients[id] != nil { context.effects.clientOutput.append(id) }
+        for id in heldCloses where clients[id] != nil {
             context.effects.closeClients.append((id, afterOutput: true))
         }
         context.effects.answers += heldAnswers

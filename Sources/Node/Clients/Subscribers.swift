@@ -136,7 +136,7 @@ final class Subscribers: NodeComponent {
     /// A node that is out of service gets no messages, and PING would not tell its subscribers so.
     func disconnectAll() {
         let subscribers: [ClientConnection] = all
-        if subscribers.isEmpty || isPlanted("partitionedSubscribersStay") { return }
+        if subscribers.isEmpty { return }
         context.log(
             .warning, "closed \(subscribers.count) subscribers so that they can reconnect to another node: \(replica.refusal)")
         for connection in subscribers { clients.close(connection, .afterOutput) }

@@ -55,7 +55,7 @@ final class WriteSubmitter: NodeComponent {
     }
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if connection.readsInFlight > 0 && !moveReadsIntoLog(of: connection) && !isPlanted("overtakeReads") {
+        if connection.readsInFlight > 0 && !moveReadsIntoLog(of: connection) {
             meets("writeBehindReads")
             return .mustWait
         }

@@ -41,7 +41,7 @@ struct GroupRecovery: RecoveryVisitor {
         while let last = tail.last, last.index >= index { dropLast(last) }
         while let run = state.termRuns.last, run.first >= index { state.termRuns.removeLast() }
         state.configurations.removeAll { $0.index >= index }
-        if kind == .configuration, index > stateIndex, !isPlanted("recoverWithoutChanges"),
+        if kind == .configuration, index > stateIndex,
             let configuration = Configuration(payload: payload.array)
         {
             state.configurations.append(.init(index: index, configuration: configuration))
@@ -150,7 +150,7 @@ struct GroupRecovery: RecoveryVisitor {
             (state.baseIndex, state.baseTerm) = (stateIndex, stateTerm)
             meets("crashWhileInstalling")
             empty(behind: stateIndex)
-            if !isPlanted("keepLogOfOtherHistory") { restart = (stateIndex, stateTerm) }
+            restart = (stateIndex, stateTerm)
         }
         // Whoever sent the state file was in this term, or in a later one; nobody was voted for in it.
         if state.hardState.term < state.baseTerm {

@@ -38,7 +38,7 @@ final class Membership: NodeComponent {
         // A learner may follow a leader that its log does not know yet (Raft thesis, section 4.1).
         for peer in transport.peers
         where !members.contains(peer.id) && !(replica.raft.leader == peer.id && isNewerThanLog(peer.id)) {
-            if !isPlanted("stayAfterRemoval") { dismiss(peer) }
+            dismiss(peer)
         }
         for node in members where transport[node] == nil {
             let address: String = add(node).address
@@ -84,7 +84,7 @@ final class Membership: NodeComponent {
     func admitUnknownNode(_ hello: PeerHello) -> Peer? {
         guard hello.clusterID == context.options.clusterID, hello.receiver == context.id, transport[hello.sender] == nil,
             isNewerThanLog(hello.sender),
-            hello.lastIndex > (isPlanted("newcomerByLength") ? replica.raft.lastIndex : replica.raft.commitIndex),
+            hello.lastIndex > replica.raft.commitIndex,
             replica.raft.leader == nil, transport.peers.count < Configuration.membersMax
         else { return nil }
         return add(hello.sender)
@@ -128,7 +128,6 @@ final class Membership: NodeComponent {
     /// Whether a node has been removed for good, as opposed to not being known here yet.
     func wasRemoved(_ node: NodeID) -> Bool {
         let committed: Configuration = replica.raft.configuration(at: replica.raft.commitIndex)
-        if isPlanted("stayAfterRemoval") { return false }
         return node <= committed.newestID && !committed.members.contains(node) && transport[node] == nil
     }
 

@@ -32,7 +32,7 @@ final class RejoinGuard {
 
     /// A number that no earlier incarnation had, even if the disk has forgotten them all: the clock in milliseconds, or the last number plus one.
     static func newIncarnation(after last: Incarnation, wall: WallTime) -> Incarnation {
-        Incarnation(max(last.rawValue + 1, isPlanted("runComesTwice") ? 0 : UInt64(clamping: wall.milliseconds)))
+        Incarnation(max(last.rawValue + 1, UInt64(clamping: wall.milliseconds)))
     }
 
     // MARK: start-up
@@ -47,7 +47,6 @@ final class RejoinGuard {
     /// The peers may remember what this node forgot, so it must not vote before it has heard them. A node with an empty directory can't tell a
     /// new cluster from one that has lost other directories too, so it waits until all members have met.
     private func withholdVote() {
-        if isPlanted("trustForgetful") { return }
         // A random first term keeps the log of a node that started alone from being mistaken for that of a cluster that it is added to.
         replica.skipTerms(context.random.next() & 0xFFFF)
         if transport.peers.isEmpty { return }
@@ -90,7 +89,6 @@ final class RejoinGuard {
     /// Compares what a peer remembers of this node with what the disk held. Returns false if all links were closed, because the node must
     /// first make the data loss durable.
     func checkForDataLoss(_ hello: PeerHello) -> Bool {
-        if isPlanted("trustForgetful") { return true }
         let memory: PeerMemory = hello.memory
         var loss: String? = loss(shownBy: hello)
         let isVoteLost: Bool =

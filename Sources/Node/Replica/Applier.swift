@@ -103,7 +103,7 @@ final class Applier: NodeComponent {
     /// On the leader: sends the commit index at once to the nodes whose clients get something from the applied entries.
     private func announceToWaitingNodes(_ deliveries: Deliveries) {
         if deliveries.awaitedBy.isEmpty && deliveries.copyKeepers.isEmpty { return }
-        for node in deliveries.awaitedBy + deliveries.copyKeepers where !isPlanted("audienceToldLate") {
+        for node in deliveries.awaitedBy + deliveries.copyKeepers {
             replica.announceCommit(to: node)
         }
         deliveries.entriesApplied()
@@ -117,7 +117,7 @@ final class Applier: NodeComponent {
             context.statistics.commandsApplied += 1
             let item: StateMachine.Item = machine.current
             var mustDeliver: Bool = false
-            if item.owner == context.id && (item.incarnation == context.incarnation || isPlanted("answerEarlierRun")) {
+            if item.owner == context.id && item.incarnation == context.incarnation {
                 mustDeliver = sink.executeOwn(item, on: machine)
             } else {
                 machine.execute(reply: discardingWriter)

@@ -38,7 +38,7 @@ final class EntryBuilder: NodeComponent {
     /// Forgets what belongs to an earlier leadership. The owners of dropped batches propose them again.
     func leaderChanged() {
         dropBatches()
-        if !isPlanted("keepProposedThrough") { proposedThrough.removeAll() }
+        proposedThrough.removeAll()
         proposedFor.removeAll()
         expiryEntry = nil
         proposedAt.removeAll()
@@ -149,7 +149,6 @@ final class EntryBuilder: NodeComponent {
             context.statistics.entryBytesProposed += UInt64(bytes)
             return true
         case .overloaded, .transferring:
-            if isPlanted("dropWhenOverloaded") { dropBatches() }
             // The batches stay for a later entry.
             return false
         case .notLeader:

@@ -108,7 +108,6 @@ struct ProposalQueue {
     /// The leader, its term or the way to it changed: everything not yet applied is proposed again.
     mutating func leaderChanged() {
         sentThrough = appliedThrough
-        if isPlanted("forgetUnsent"), let batch = batches.first { sentThrough = batch.lastNumber }
     }
 
     /// The state machine has executed this node's commands up to `number`.

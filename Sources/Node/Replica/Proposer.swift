@@ -89,7 +89,7 @@ final class Proposer: NodeComponent {
             sentTo = nil
             return
         }
-        if sentTo?.leader != leader || sentTo?.term != term && (leader == context.id || !isPlanted("sameLeaderNoResend")) {
+        if sentTo?.leader != leader || sentTo?.term != term {
             if leader != context.id && transport.openLink(to: leader) == nil { return }
             sentTo = (leader, term)
             unprovenThrough = lastNumber
@@ -113,7 +113,7 @@ final class Proposer: NodeComponent {
 
     /// Frames on the previous link may be lost.
     func linkChanged(to peer: NodeID) {
-        if sentTo?.leader == peer, !isPlanted("newLinkNoResend") { sentTo = nil }
+        if sentTo?.leader == peer { sentTo = nil }
     }
 
     // MARK: progress

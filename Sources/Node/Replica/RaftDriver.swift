@@ -72,7 +72,7 @@ final class RaftDriver: NodeComponent {
             }
         }
         for grant in drained.readable { reads.granted(grant) }
-        for id in drained.failedReads where !isPlanted("dropFailedReads") { reads.failed(id) }
+        for id in drained.failedReads { reads.failed(id) }
         if drained.isWholeAgain { rejoin.resyncCompleted() }
         reads.serveConfirmed()
         for load in drained.loads { requestEntries(load) }

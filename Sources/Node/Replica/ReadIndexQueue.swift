@@ -71,7 +71,7 @@ final class ReadIndexQueue: NodeComponent {
     func serveConfirmed() {
         while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
             let applied: LogIndex = replica.machine.appliedIndex
-            if needed > applied && !(isPlanted("readOneEarly") && needed.previous <= applied) { return meets("readBeforeApply") }
+            if needed > applied { return meets("readBeforeApply") }
             if !replica.sink.serve(batch) { return }
             queue.removeNext()
             batch.probe?()

@@ -217,7 +217,7 @@ final class SnapshotPartWriter {
         context.isTurnWanted = true
         if job.publication == operation {
             check(job.step == .written && job.record.isComplete, "a durable part is complete")
-            if isPlanted("trustUnread") { succeed(job, report) } else { job.readBack = disk.readBack(job.writer) }
+            job.readBack = disk.readBack(job.writer)
         }
         return true
     }

@@ -93,7 +93,7 @@ final class KeyTracker: NodeComponent {
     /// call, so that what the script changes afterwards is invalidated. Its calls are among the deliveries from `start` on.
     func noteFinished(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, from start: Int = 0) {
         // A command that the last leader confirmed may finish long after it is gone. Its result must be invalidated too.
-        if !isPlanted("cachesEndOnce") { hasFlushedWithoutLeader = false }
+        hasFlushedWithoutLeader = false
         if !command.categories.contains(.scripting) || connection.tracking?.notesKeys != true { return }
         let call: Int? = replica.machine.execution.deliveries.list[start...].firstIndex { delivery in
             if case .called(let called, _, _, _) = delivery {
@@ -209,7 +209,7 @@ final class KeyTracker: NodeComponent {
     /// Without a leader this node hears of no changes, so after a while it invalidates everything.
     private func flushIfLeaderless() {
         guard let since = replica.leaderlessSince else {
-            if !isPlanted("cachesEndOnce") { hasFlushedWithoutLeader = false }
+            hasFlushedWithoutLeader = false
             return
         }
         if hasFlushedWithoutLeader || context.now.instant - since < context.options.cachesWithoutLeader { return }

@@ -29,7 +29,7 @@ final class LogCompactor: NodeComponent {
         if store.logDamage != nil { repairLog() }
         if store.toDiscard.isEmpty { return }
         store.removeDiscarded { name in
-            sender.isReading(name) && !isPlanted("discardUnderRead") || disk.isReadingBack(name) || verifier.isReading(name)
+            sender.isReading(name) || disk.isReadingBack(name) || verifier.isReading(name)
         }
     }
 
@@ -40,7 +40,7 @@ final class LogCompactor: NodeComponent {
         let tail: Int = space.own.level == .sufficient ? context.options.stateFiles.tailBytes : 0
         var through: LogIndex = disk.log.lastIndex(keeping: tail, of: replica.id)
         // Trim only through the older file, so that recovery can begin there if the newest is damaged. On a full disk the newest has to do.
-        let kept: Int = isPlanted("trimTooFar") || space.own.level == .exhausted ? 1 : 2
+        let kept: Int = space.own.level == .exhausted ? 1 : 2
         let (files, raft) = (store.files, replica.raft)
         through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))

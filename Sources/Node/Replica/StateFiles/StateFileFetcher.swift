@@ -43,7 +43,6 @@ final class StateFileFetcher: NodeComponent {
         if let fetching = store.fetching {
             // Any node's file will do, as long as it covers enough and its node is reachable.
             let isEnough: Bool = (fetching.coveredIndex ?? fetching.index) >= install.index
-            if isPlanted("fetchFromGoneLeader"), isEnough { return }
             if isEnough && canComplete(fetching, leader: install.from) { return }
             cancel()
         }
@@ -106,7 +105,7 @@ final class StateFileFetcher: NodeComponent {
         if fetching.link != link.id {
             if fetching.received > 0 { meets("fetchResumed") }
             fetching.link = link.id
-            if !isPlanted("fetchOnOldLink") { fetching.requested = fetching.received }
+            fetching.requested = fetching.received
         }
         let options: StateFileOptions = context.options.stateFiles
         // The first chunk tells which file it is, and its size.
@@ -230,6 +229,6 @@ final class StateFileFetcher: NodeComponent {
     private func cancel() {
         guard let fetching = store.fetching else { return }
         store.fetching = nil
-        if let writer = fetching.writer, !isPlanted("givenUpFetchStays") { store.discard(writer.name) }
+        if let writer = fetching.writer { store.discard(writer.name) }
     }
 }

@@ -124,7 +124,7 @@ final class StateFileSaver: NodeComponent {
         }
         let header: StateFileHeader = store.header(
             index: record.appliedIndex, term: record.appliedTerm, time: record.time,
-            configuration: raft.configuration(at: isPlanted("fileWithOpenChange") ? raft.lastIndex : record.appliedIndex))
+            configuration: raft.configuration(at: record.appliedIndex))
         let writer = StateFileWriter(
             name: StateFileFormat.fileName(group: replica.id, index: record.appliedIndex), header: header,
             chunkBytes: context.options.stateFiles.chunkBytes)
@@ -161,7 +161,7 @@ final class StateFileSaver: NodeComponent {
         job.underWay.remove(at: position)
         if job.publication == operation {
             check(job.record.isComplete && job.writer.isFinished, "a durable state file is complete")
-            if isPlanted("trustUnread") { succeed(job) } else { job.readBack = disk.readBack(job.writer) }
+            job.readBack = disk.readBack(job.writer)
         }
         context.isTurnWanted = true
         return true

@@ -46,7 +46,7 @@ final class StateFileStore {
             unusable.append(name)
         }
         while files.count > 2 { discardOldest() }
-        for name in recovery.unfinished where !isPlanted("unfinishedFilesStay") { disk.emit(.remove(name: name)) }
+        for name in recovery.unfinished { disk.emit(.remove(name: name)) }
         if let newest { context.log(.notice, "state file through entry \(newest.index), \(newest.byteCount >> 10) KiB") }
         logMark = -disk.log.bytes(behind: newestIndex, of: replica.id)
     }
@@ -105,7 +105,7 @@ final class StateFileStore {
     /// Adds a verified file of this node's own state; it replaces the oldest.
     func add(_ job: StateFileJob) {
         check(newest.map { $0.index < job.file.index } ?? true, "a new state file covers more")
-        if !isPlanted("logMarkStays") { logMark = job.logMark }
+        logMark = job.logMark
         changesAtSave = job.changes
         files.append(job.file)
         while files.count > 2 { discardOldest() }

@@ -44,16 +44,13 @@ final class StateInstaller: NodeComponent {
     /// Connects a loaded state machine to this node. Start-up and installation both call this, so that neither forgets a step.
     func adoptStateMachine() {
         let machine: StateMachine = replica.machine
-        let isInstall: Bool = context.statistics.stateFilesInstalled > 0
         replica.followClusterVersion()
         machine.loadLibraries()
         scripts.meterScripts(of: machine)
         // Recovery has set this already if it stopped inside a script.
         if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptStretch) }
-        if !isInstall || !isPlanted("installWithoutAudience") {
-            machine.execution.deliveries.audience = (context.id, context.incarnation)
-        }
-        if !isInstall || !isPlanted("installForgetsRemoved") { absentNodes.trackRemovedNodes() }
+        absentNodes.trackRemovedNodes()
+        machine.execution.deliveries.audience = (context.id, context.incarnation)
     }
 
     // MARK: divergence
@@ -139,7 +136,7 @@ final class StateInstaller: NodeComponent {
     func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
         guard let file = fetching.file else { unreachable("an installed file is complete") }
         store.fetching = nil
-        replica.installed(file, configuration: isPlanted("installWithoutMembers") ? nil : fetching.writer?.header.configuration)
+        replica.installed(file, configuration: fetching.writer?.header.configuration)
         // After the log's new base: from then on no start can use the diverged files.
         disk.log.append(isDiverged: false)
         disk.noteAppend()
@@ -173,7 +170,7 @@ final class StateInstaller: NodeComponent {
     }
 
     func freeRetiredState() {
-        guard let machine = retired.first, !isPlanted("replacedStateStays") else { return }
+        guard let machine = retired.first else { return }
         if machine.hasDropped {
             machine.freeDropped()
             context.isTurnWanted = true
