@@ -3,7 +3,7 @@ import Database
 import Storage
 
 /// A state machine on its way into a state file, in slices of about the bytes that the owner asks for and one piece of a value. For tools
-/// and simulations; a running node writes its own in turns (`Group+StateFiles`).
+/// and simulations; a running node writes its own in turns (`StateFileSaver`).
 package struct StateFileStream {
     /// Bytes of the file that were handed out.
     package private(set) var byteCount = 0

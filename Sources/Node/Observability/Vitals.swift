@@ -1,6 +1,6 @@
 import Base
 
-/// How a node is, in a few numbers, for the page that any node shows of all. They come behind the signs of life (`Node+Presence`) from version 3 of the cluster on.
+/// How a node is, in a few numbers, for the page that any node shows of all. They come behind the signs of life (`Keepalives`) from version 3 of the cluster on.
 struct Vitals: Equatable {
     /// Commands of the node's clients a second, lately.
     var commandsPerSecond: UInt64 = 0

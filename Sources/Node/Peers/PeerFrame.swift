@@ -14,15 +14,15 @@ package enum PeerFrameType: UInt8, Sendable {
     case proposals = 4
     /// A message about distributed snapshots (`SnapshotMessage`); not part of any channel's state.
     case snapshot = 5
-    /// "I am here" (`Node+Presence`).
+    /// "I am here" (`Keepalives`).
     case presence = 6
     /// Where the sender takes clients ("host:port"), behind its hello.
     case clientAddress = 7
-    /// A message to a channel that is not worth a place in the log (`Node+VolatileChannels`).
+    /// A message to a channel that is not worth a place in the log (`VolatileChannels`).
     case message = 8
-    /// "You were removed from the cluster": the cluster's id and the node's (`Node+Members`).
+    /// "You were removed from the cluster": the cluster's id and the node's (`Membership`).
     case removal = 9
-    /// "I am at work on a script" (`Node+Pulses`). From version 3 of a cluster on.
+    /// "I am at work on a script" (`BusyKeepalive`). From version 3 of a cluster on.
     case pulse = 10
     /// Keys that the sender's clients have read (`KeyUsage`). From version 4 of a cluster on.
     case keyUsage = 11
