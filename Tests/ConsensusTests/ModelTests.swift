@@ -7,7 +7,7 @@ import Testing
 
 /// Random histories: nothing that Raft promises is ever broken, and whoever breaks it on purpose is found.
 ///
-/// `CORACLE_MODEL_SEEDS=first:last swift test --filter ModelTests` runs other seeds than the usual few.
+/// `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter ModelTests` runs other seeds than the usual few.
 @Suite struct ModelTests {
     private var seeds: ClosedRange<UInt64> {
         let words = ProcessInfo.processInfo.environment["CORACLE_MODEL_SEEDS"]?.split(separator: ":") ?? []

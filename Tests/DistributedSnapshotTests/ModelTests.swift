@@ -7,7 +7,7 @@ import Testing
 
 /// Random histories: every cut is what a cut must be, and whoever breaks the algorithm on purpose is found.
 ///
-/// `CORACLE_MODEL_SEEDS=first:last swift test --filter DistributedSnapshotTests` runs other seeds than the usual few hundred.
+/// `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter DistributedSnapshotTests` runs other seeds than the usual few hundred.
 @Suite struct ModelTests {
     private var seeds: ClosedRange<UInt64> {
         let words = ProcessInfo.processInfo.environment["CORACLE_MODEL_SEEDS"]?.split(separator: ":") ?? []

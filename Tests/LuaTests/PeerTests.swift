@@ -6,7 +6,7 @@ import Testing
 
 /// Generated programs give the same output, or the same error, here and in Debian's `lua5.1`.
 ///
-/// `CORACLE_LUA_SEEDS=first:last swift test --filter PeerTests` runs other seeds than the usual few.
+/// `CORACLE_LUA_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter PeerTests` runs other seeds than the usual few.
 @Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/lua5.1"))) struct PeerTests {
     static func peer(_ program: String, in directory: URL) throws -> [String] {
         let process = Process()
