@@ -60,7 +60,7 @@ struct HandoverRecords: SystemTable {
         else { return false }
         for _ in 0..<commands {
             guard RecordedWords.read(&reader, into: state.words), case .command(let command) = state.table.resolve(state.words),
-                Handovers.commands.contains(command.fullName)
+                command.definition.traits.contains(.undoesPop)
             else { return false }
         }
         return reader.remaining == 0

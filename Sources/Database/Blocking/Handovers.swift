@@ -183,9 +183,6 @@ extension Execution {
 
 /// The index over the records of handovers.
 final class Handovers {
-    /// What puts something back.
-    static let commands: Set<String> = ["lpush", "rpush", "lrem", "zadd"]
-
     typealias Pending = (sequence: UInt64, client: ClientReference)
 
     private struct Place: Comparable {

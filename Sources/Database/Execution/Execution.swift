@@ -420,7 +420,7 @@ import RESP
     package func invalidExpireTime() { reply.error(text: "ERR invalid expire time in '\(command.fullName)' command") }
 
     /// Replies the error for a wrong number of arguments, for commands that find it out themselves.
-    package func wrongArgumentCount() { CommandTable.wrongArgumentCount(command.fullName, reply) }
+    package func wrongArgumentCount() { CommandTable.wrongArgumentCount(command, reply) }
 
     // MARK: changing
 

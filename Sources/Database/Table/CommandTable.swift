@@ -129,15 +129,15 @@ package final class CommandTable: Sendable {
                 CommandTable.subcommandError("ERR unknown subcommand '", arguments[1], container: name, reply)
             }
         case .wrongArgumentCount(let command):
-            CommandTable.wrongArgumentCount(command.fullName, reply)
+            CommandTable.wrongArgumentCount(command, reply)
         }
         return true
     }
 
     /// Redis's error for a wrong number of arguments. What is wrong with EXEC ends the transaction.
-    package static func wrongArgumentCount(_ fullName: String, _ reply: ReplyWriter) {
-        let prefix = fullName == "exec" ? "EXECABORT Transaction discarded because of:" : "ERR"
-        reply.error(text: "\(prefix) wrong number of arguments for '\(fullName)' command")
+    package static func wrongArgumentCount(_ command: Command, _ reply: ReplyWriter) {
+        let prefix = command.kind == .exec ? "EXECABORT Transaction discarded because of:" : "ERR"
+        reply.error(text: "\(prefix) wrong number of arguments for '\(command.fullName)' command")
     }
 
     /// Redis's error for a subcommand whose arguments make no sense to it.
