@@ -122,34 +122,39 @@ final class ScriptHost {
 
     // MARK: commands
 
-    private static func run(_ call: inout Call, raises: Bool) throws(Failure) {
-        let host = host(call)
+    private static func run(_ call: inout Call, raises: Bool) throws(Failure) { call.push(try result(of: call, raises: raises)) }
+
+    /// Separate from `run`, because each use of an `inout Call` copies all of it.
+    @inline(never)
+    private static func result(of call: Call, raises: Bool) throws(Failure) -> Value {
+        let host: ScriptHost = host(call)
+        let heap: Heap = call.heap
         let answer: Value
-        var isError = true
-        if let objection = try host.takeWords(&call) {
-            answer = try error(objection, call.heap)
+        var isError: Bool = true
+        if let objection = try host.takeWords(call) {
+            answer = try error(objection, heap)
         } else {
             // PING takes as long as so many instructions, a short SET as 150, and more bytes take longer.
             try call.charge(30 + host.words.count / 32)
             host.commandCost = 0
             if let objection = host.carryOut(host.execution) {
-                answer = try error(objection, call.heap)
+                answer = try error(objection, heap)
             } else {
                 let reply = host.reply.view
                 try call.charge(host.commandCost + reply.count / 16)
                 if host.execution.scriptSlice <= 0 { call.giveUpBudget() }
-                try call.heap.requireRoom(forString: reply.count)
+                try heap.requireRoom(forString: reply.count)
                 isError = reply[0] == UInt8(ascii: "-")
-                var reader = LuaValueReader(bytes: reply, heap: call.heap, names: host.names)
+                var reader = LuaValueReader(bytes: reply, heap: heap, names: host.names)
                 answer = try reader.next()
             }
         }
         if isError && raises { throw .value(answer) }
-        call.push(answer)
+        return answer
     }
 
     /// Takes the arguments of `redis.call` as a command's words; returns what is wrong with them.
-    private func takeWords(_ call: inout Call) throws(Failure) -> StaticString? {
+    private func takeWords(_ call: Call) throws(Failure) -> StaticString? {
         if !isRunning { return "ERR redis.call/pcall can only be called inside a script invocation" }
         if call.count == 0 { return "ERR Please specify at least one argument for this redis lib call" }
         words.truncate(to: 0)
@@ -369,7 +374,7 @@ final class ScriptHost {
     /// `redis.acl_check_cmd`: whether the script's user may run a command.
     private static func checkPermission(_ call: inout Call) throws(Failure) {
         let host = host(call)
-        if let objection = try host.takeWords(&call) { throw .value(try error(objection, call.heap)) }
+        if let objection = try host.takeWords(call) { throw .value(try error(objection, call.heap)) }
         guard case .command(let command) = host.execution.resolveForScript(host.arguments) else {
             throw raised("ERR Invalid command passed to redis.acl_check_cmd()", call.heap)
         }

@@ -41,7 +41,7 @@ package enum CommandBatch {
         case notice = 5
 
         /// Whether the item is whole, and no piece of one.
-        var isWhole: Bool { self == .command || self == .transaction || self == .notice }
+        @inline(__always) var isWhole: Bool { self == .command || self == .transaction || self == .notice }
     }
 
     /// The bit of an item's first byte that says that its connection speaks protocol 3.
@@ -161,26 +161,28 @@ package enum CommandBatch {
     private static func itemStart(_ reader: inout ByteReader) -> (first: UInt8, user: UInt64)? {
         guard let first = reader.integer(UInt8.self) else { return nil }
         if first != userMark { return (first, 0) }
-        guard let user = reader.variable(), let next = reader.integer(UInt8.self) else { return nil }
+        guard let user = reader.inlinedVariable(), let next = reader.integer(UInt8.self) else { return nil }
         return (next, user)
     }
 
     /// Reads an item into `arguments`, whose base must be the reader's view; nil when it does not fit `end`.
-    package static func item(_ reader: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
+    package static func item(_ source: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
+        var reader: ByteReader = source
         guard reader.offset < end, let (first, user) = itemStart(&reader), let kind = ItemKind(rawValue: first >> 4 & 7),
-            let connection = reader.variable(), let count = reader.variable(), count > 0, count <= argumentsMax,
+            let connection = reader.inlinedVariable(), let count = reader.inlinedVariable(), count > 0, count <= argumentsMax,
             Int(count) <= end - reader.offset
         else { return nil }
         // The bytes start where the lengths end: the lengths are read twice.
         var lengths = reader
-        for _ in 0..<count where reader.variable() == nil { return nil }
+        for _ in 0..<count where reader.inlinedVariable() == nil { return nil }
         var offset = reader.offset
+        if offset > end { return nil }
         for _ in 0..<count {
-            guard let length = lengths.variable(), offset <= end, length <= UInt64(end - offset) else { return nil }
-            arguments.append(offset: offset, count: Int(length))
-            offset += Int(length)
+            guard let length = lengths.inlinedVariable(), length <= UInt64(truncatingIfNeeded: end &- offset) else { return nil }
+            arguments.append(offset: offset, count: Int(truncatingIfNeeded: length))
+            offset &+= Int(truncatingIfNeeded: length)
         }
-        reader.offset = offset
+        source.offset = offset
         return Item(
             kind: kind, database: Int(first & 0xF), connection: connection, version: first & protocolBit == 0 ? .two : .three,
             user: user)
@@ -188,14 +190,15 @@ package enum CommandBatch {
 
     /// Steps over an item and returns its database and the argument that is its key as a rule: the first behind the name, or the third of
     /// EVAL, FCALL and their like. Nil at the end, and where the item has no arguments or many.
-    static func skipItem(_ reader: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
-        guard reader.offset < end, let (first, _) = itemStart(&reader), reader.variable() != nil,
-            let count = reader.variable(), count > 1, count <= 12
+    static func skipItem(_ source: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
+        var reader: ByteReader = source
+        guard reader.offset < end, let (first, _) = itemStart(&reader), reader.inlinedVariable() != nil,
+            let count = reader.inlinedVariable(), count > 1, count <= 12
         else { return nil }
         var skipped = 0
         var (key, scriptKey) = ((offset: 0, count: 0), (offset: 0, count: 0))
         for index in 0..<Int(count) {
-            guard let length = reader.variable(), length < 1 << 30 else { return nil }
+            guard let length = reader.inlinedVariable(), length < 1 << 30 else { return nil }
             if index == 1 { key = (skipped, Int(length)) }
             if index == 3 { scriptKey = (skipped, Int(length)) }
             skipped += Int(length)
@@ -207,7 +210,7 @@ package enum CommandBatch {
         {
             key = scriptKey
         }
-        reader.offset += skipped
+        source.offset = reader.offset + skipped
         return (Int(first & 0xF), words.slice(key.offset, key.count))
     }
 
@@ -237,5 +240,19 @@ package enum CommandBatch {
             reader.offset = start + count
         }
         return true
+    }
+}
+
+extension ByteReader {
+    /// As `variable()`, but the reader's address never escapes, so a local reader stays in registers.
+    @inline(__always)
+    fileprivate mutating func inlinedVariable() -> UInt64? {
+        if UInt(bitPattern: offset) < UInt(bitPattern: view.count), case let byte = view[offset], byte < 0x80 {
+            offset &+= 1
+            return UInt64(byte)
+        }
+        var copy: ByteReader = self
+        defer { offset = copy.offset }
+        return copy.variable()
     }
 }

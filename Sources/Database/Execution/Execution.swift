@@ -446,6 +446,9 @@ import RESP
         noteChange(key)
     }
 
+    /// The plain form for SET and MSET. Default arguments would each cost a call from another module.
+    package func setString(_ key: ByteView, _ value: ByteView) { setString(key, value, form: .encoded, deadline: .none) }
+
     /// Sets a string of `byteCount` bytes, all of which `fill` writes. What was there may be read meanwhile.
     package func setString(_ key: ByteView, byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         notifySetting(key)

@@ -29,7 +29,7 @@ package final class StateMachine {
         }
     }
 
-    /// The entry that is being applied. Plain bytes, as it is copied for every item.
+    /// The entry that is being applied.
     struct OpenEntry {
         var index: LogIndex
         var term: Term
@@ -74,11 +74,13 @@ package final class StateMachine {
     /// Those of the command of a transaction that is at work.
     let innerArguments = Arguments()
     /// What they mean; an item that is no command is answered with an error by `execute`.
-    package internal(set) var resolution = CommandResolution.unknownCommand
+    package var resolution: CommandResolution { resolved.map { .command($0.takeUnretainedValue()) } ?? failedResolution }
+    /// Meaningful only while `resolved` is nil.
+    private var failedResolution: CommandResolution = .unknownCommand
     /// The command that `resolution` names and that the table keeps; not counted for every item.
     private var resolved: Unmanaged<Command>?
     /// Its command's `Command.index`, if it is one.
-    package internal(set) var commandIndex: Int?
+    package var commandIndex: Int? { resolved?._withUnsafeGuaranteedRef { $0.index } }
 
     /// Of the transaction at work, on the node that has its client.
     var host: (any TransactionHost)?
@@ -128,33 +130,20 @@ package final class StateMachine {
     /// Moves on to the next item that must be executed, which is then `current` with `arguments` and `resolution`. False at
     /// the entry's end.
     package func nextItem() -> Bool {
-        guard var entry = open else {
-            unreachable("items are read between begin and end")
-        }
-        check(!entry.itemIsOpen && !execution.isSuspended, "every item is executed")
-        if entry.reader.offset >= entry.warmedEnd { warm(&entry) }
+        check(open != nil, "items are read between begin and end")
+        // The entry is changed in place: a copy out and back for every item is expensive.
+        check(!open!.itemIsOpen && !execution.isSuspended, "every item is executed")
+        if open!.reader.offset >= open!.warmedEnd { warm(&open!) }
         pieces.executed()
-        while let found = StateMachine.advance(
-            &entry, arguments, &sessions, &pieces, &execution.statistics, &runsBegun)
-        {
-            if !runsBegun.isEmpty { forgetEarlierRuns() }
-            execution.item = found
-            sessions.applied(found.owner, upTo: found.number)
-            resolution = found.kind == .command ? table.resolve(arguments) : .unknownCommand
-            if case .command(let command) = resolution {
-                commandIndex = command.index
-                resolved = Unmanaged.passUnretained(command)
-            } else {
-                commandIndex = nil
-                resolved = nil
-            }
-            entry.itemIsOpen = true
-            open = entry
-            return true
-        }
+        let found: Item? = StateMachine.advance(&open!, arguments, &sessions, &pieces, &execution.statistics, &runsBegun)
         if !runsBegun.isEmpty { forgetEarlierRuns() }
-        open = entry
-        return false
+        guard let found else { return false }
+        execution.item = found
+        sessions.applied(found.owner, upTo: found.number)
+        resolved = found.kind == .command ? table.command(for: arguments.views) : nil
+        if resolved == nil { failedResolution = found.kind == .command ? table.resolve(arguments) : .unknownCommand }
+        open!.itemIsOpen = true
+        return true
     }
 
     private func forgetEarlierRuns() {

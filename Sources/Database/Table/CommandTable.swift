@@ -110,6 +110,18 @@ package final class CommandTable: Sendable {
         return command.accepts(argumentCount: arguments.count) ? .command(command) : .wrongArgumentCount(command)
     }
 
+    /// The command that `resolve` finds, or nil for any error. Counts no references: the table keeps its commands alive.
+    @inline(__always)
+    func command(for arguments: Arguments.Views) -> Unmanaged<Command>? {
+        guard let found = map.find(arguments[0]) else { return nil }
+        var command: Unmanaged<Command> = .passUnretained(commands[found])
+        if command._withUnsafeGuaranteedRef({ $0.isContainer }), arguments.count > 1 {
+            guard let subcommand = find(arguments[1], in: command.takeUnretainedValue()) else { return nil }
+            command = .passUnretained(subcommand)
+        }
+        return command._withUnsafeGuaranteedRef { $0.accepts(argumentCount: arguments.count) } ? command : nil
+    }
+
     /// Writes the error for a request that is not a command; false when it is one.
     @discardableResult
     package func replyError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
