@@ -6,10 +6,10 @@ extension CommandTable {
     package static let standard = CommandTable(
         families: families, makeScriptRunner: ScriptingCommands.makeRunner, makeFirstUsers: { _ in standardUsers })
 
-    /// Made once: every state that is loaded or read back begins with them.
+    /// Built once, because every loaded or verified state starts with these users.
     private static let standardUsers: Users = Users(table: standard)
 
-    /// Every family that is built, one line each.
+    /// All command families.
     static let families: [[CommandDefinition]] = [
         StringCommands.definitions,
         HashCommands.definitions,

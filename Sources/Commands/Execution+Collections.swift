@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// What the commands on collections share.
+// Helpers shared by the collection commands.
 extension ReplyWriter {
     /// An element as a bulk string.
     @inline(__always)
@@ -10,7 +10,7 @@ extension ReplyWriter {
         if element.isInteger { bulk(decimal: element.integer) } else { bulk(element.bytes) }
     }
 
-    /// A score: a double, or its text in RESP2. The usual scores, integers, without making a text first.
+    /// Replies with a score: a double, or its text in RESP2. Integer scores, the common case, skip the formatting of a double.
     func score(_ score: Double) {
         if version == .two && score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
             bulk(decimal: Int64(score))
@@ -21,15 +21,15 @@ extension ReplyWriter {
 }
 
 extension Execution {
-    /// Replies what stands for an absent key; passes on what was found.
+    /// Calls `replyAbsent` if the key is absent, and passes on the lookup result.
     @inline(__always)
     func found<Value>(_ found: __owned Found<Value>, _ replyAbsent: (ReplyWriter) -> Void) -> Found<Value> {
         if case .absent = found { replyAbsent(reply) }
         return found
     }
 
-    /// The argument at `index` as an integer of a range. Nil after the error was replied: `error` for everything, or Redis's general
-    /// ones.
+    /// The argument at `index` as an integer within `range`. Otherwise replies with `error`, or Redis's generic errors, and
+    /// returns nil.
     func integerArgument(_ index: Int, in range: ClosedRange<Int64> = .min ... .max, error: StaticString? = nil) -> Int? {
         if let value = parseInteger(arguments[index]) {
             if range.contains(value) { return Int(value) }
@@ -43,12 +43,12 @@ extension Execution {
         return nil
     }
 
-    /// The argument at `index` as a number that is not negative. Nil after the error was replied.
+    /// The argument at `index` as a number that is not negative. Returns nil after replying with an error.
     func countArgument(_ index: Int) -> Int? {
         integerArgument(index, in: 0 ... .max, error: "ERR value is out of range, must be positive")
     }
 
-    /// What the words from `first` on say, which may be COUNT and a number; 1 where there are none. Nil after the error was replied.
+    /// Parses an optional `COUNT count` from argument `first` on; the default is 1. Returns nil after replying with an error.
     func popCountOption(_ first: Int) -> Int? {
         if first == arguments.count { return 1 }
         guard first + 1 < arguments.count, arguments[first].equalsIgnoringCase("count") else {
@@ -63,21 +63,21 @@ extension Execution {
         return nil
     }
 
-    /// What the words behind a key and a cursor say (HSCAN, SSCAN, ZSCAN).
+    /// The cursor and options of HSCAN, SSCAN and ZSCAN.
     struct CollectionScan {
         var cursor: UInt64
         var count = 10
         var pattern: ByteView?
     }
 
-    /// The cursor at argument 2. Nil after the error was replied.
+    /// The cursor at argument 2. Returns nil after replying with an error.
     func scanCursor() -> UInt64? {
         if let cursor = KeyCommands.parseCursor(arguments[2]) { return cursor }
         reply.error("ERR invalid cursor")
         return nil
     }
 
-    /// The options of a scan from argument 3 on. Nil after the error was replied.
+    /// The options of a scan from argument 3 on. Returns nil after replying with an error.
     func scanOptions(cursor: UInt64) -> CollectionScan? {
         var scan = CollectionScan(cursor: cursor)
         var index = 3
@@ -91,7 +91,7 @@ extension Execution {
                 }
                 scan.count = count
             } else if index + 1 < arguments.count && word.equalsIgnoringCase("match") {
-                // A star alone matches the empty element too, which a pattern does not.
+                // A lone `*` also matches the empty element, which a glob pattern does not.
                 let pattern = arguments[index + 1]
                 scan.pattern = pattern.count == 1 && pattern[0] == UInt8(ascii: "*") ? nil : pattern
             } else {
@@ -103,15 +103,14 @@ extension Execution {
         return scan
     }
 
-    /// Replies a scan of a key that is absent.
+    /// Replies to a scan of an absent key.
     func replyEmptyScan() {
         reply.array(2)
         reply.bulk("0")
         reply.array(0)
     }
 
-    /// Replies a step of a scan. `step` writes the elements that it visits to the writer and returns how many it wrote and the
-    /// next cursor.
+    /// Replies with one step of a scan. `step` writes the elements that it visits and returns their count and the next cursor.
     func replyScan(_ step: (ReplyWriter) -> (written: Int, cursor: UInt64)) {
         let elements = ByteBuffer(capacity: 512)
         elements.limitGrowth(to: budget.workBytes)
@@ -123,30 +122,29 @@ extension Execution {
         reply.preformatted(elements.view)
     }
 
-    /// Random elements that one command returns at most, where they may repeat.
+    /// The maximum number of random elements that one command returns when they may repeat.
     static let randomElementsMax = 1 << 24
 
-    /// Whether so many random elements may be asked for; replies the error where not.
+    /// Whether `count` random elements are within the limit. Replies with an error if not.
     func allowsRandomElements(_ count: Int) -> Bool {
         if count <= Execution.randomElementsMax { return true }
         reply.error("ERR count is out of range: at most 16777216 random elements are returned at once")
         return false
     }
 
-    /// Different numbers below `size`, `count` of them, all choices equally likely.
+    /// `count` distinct numbers below `size`, chosen uniformly.
     func distinctRanks(_ count: Int, below size: Int) -> [Int] {
         check(count >= 0 && count <= size, "only what is there can be chosen")
         var chosen: [Int] = []
         chosen.reserveCapacity(count)
         if count > size / 4 {
-            // Go through all, taking each with the chance that fills the rest (Knuth, volume 2, algorithm S).
+            // Selection sampling (Knuth, volume 2, algorithm S).
             for rank in 0..<size where random.next(below: UInt64(size - rank)) < UInt64(count - chosen.count) {
                 chosen.append(rank)
             }
             return chosen
         }
-        // Floyd's algorithm: a number that comes twice stands for the new end of the range. (Bentley, 1987.) The set is
-        // only asked, never walked through, so its order does not matter.
+        // Floyd's algorithm (Bentley, 1987). The set is only queried, never iterated, so its order does not matter.
         var seen = Set<Int>(minimumCapacity: count)
         for end in (size - count)..<size {
             let pick = random.index(below: end + 1)

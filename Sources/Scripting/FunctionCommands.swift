@@ -107,40 +107,40 @@ extension ScriptingCommands {
         }
         let source = arguments[arguments.count - 1]
         var header = ScriptHeader()
-        if let objection = ScriptHeader.readLibrary(source, into: &header) { return reply.error(text: objection) }
+        if let rejection = ScriptHeader.readLibrary(source, into: &header) { return reply.error(text: rejection) }
         if !replaces && execution.library(header.name) != nil {
             return reply.error(text: "ERR Library '\(String(decoding: header.name, as: UTF8.self))' already exists")
         }
-        load([source.array], execution) { [name = header.name] objection in
-            if let objection { return objection.withView { reply.error($0) } }
+        load([source.array], execution) { [name = header.name] rejection in
+            if let rejection { return rejection.withView { reply.error($0) } }
             name.withView { reply.bulk($0) }
         }
     }
 
-    /// Loads libraries and keeps their sources: all of them, or none. `done` gets what speaks against it, perhaps in a later slice.
+    /// Loads libraries and stores their sources, all or nothing. `done` gets the error text, if any, possibly in a later slice.
     private static func load(_ sources: [[UInt8]], _ execution: Execution, done: @escaping ([UInt8]?) -> Void) {
         let engine = engine(of: execution)
         if sources.reduce(execution.scripts.libraryByteCount, { $0 + $1.count }) > ScriptEngine.librariesBytesMax {
             return done(
                 Array("ERR the libraries would have more than \(ScriptEngine.librariesBytesMax) bytes, which is the limit".utf8))
         }
-        // They must be there before something is added to them.
+        // The existing libraries must be loaded before one is added.
         _ = engine.loadedLibraries()
         let areNew = execution.clusterVersion >= .third
         var loaded: [(library: FunctionLibrary, source: [UInt8])] = []
-        var objection: [UInt8]?
+        var rejection: [UInt8]?
         execution.inSlices(sources[...]) { source in
-            if objection != nil { return }
+            if rejection != nil { return }
             switch source.withView({ engine.load($0, isNew: areNew) }) {
             case .success(let library): loaded.append((library, source))
-            case .failure(let error): objection = error.text
+            case .failure(let error): rejection = error.text
             }
         } then: { [unowned execution] in
-            objection = objection ?? engine.objection(to: loaded.map(\.library), areNew: areNew).map { Array($0.utf8) }
+            rejection = rejection ?? engine.rejectionReason(adding: loaded.map(\.library), areNew: areNew).map { Array($0.utf8) }
             execution.inSlices(loaded[...]) { one in
-                if objection == nil { keep(one.library, one.source, engine) } else { engine.discard(one.library) }
+                if rejection == nil { keep(one.library, one.source, engine) } else { engine.discard(one.library) }
             } then: {
-                done(objection)
+                done(rejection)
             }
         }
     }
@@ -204,7 +204,7 @@ extension ScriptingCommands {
         }
     }
 
-    /// An error that shows a word, up to a zero byte in it.
+    /// Replies with an error that quotes an argument, up to its first zero byte.
     private static func unknown(_ start: StaticString, _ word: ByteView, _ reply: ReplyWriter) {
         let text = ByteBuffer(capacity: 128)
         text.append(start)
@@ -224,7 +224,7 @@ extension ScriptingCommands {
         for name in names { Array(name.utf8).withView { reply.simple($0) } }
     }
 
-    /// FUNCTION STATS: no function is at work when this is carried out.
+    /// FUNCTION STATS. No function is running when this body executes; the node answers while one is.
     private static func functionStats(_ execution: Execution) {
         let libraries = engine(of: execution).loadedLibraries()
         let reply = execution.reply
@@ -276,15 +276,15 @@ extension ScriptingCommands {
 
     private static func restore(_ sources: [[UInt8]], _ policy: String, _ execution: Execution) {
         let (engine, reply) = (engine(of: execution), execution.reply)
-        // Each has a function at least.
+        // Each library has at least one function.
         if execution.clusterVersion >= .third && sources.count > ScriptEngine.functionsMax {
             return reply.error(text: ScriptEngine.tooManyFunctions)
         }
         if policy == "append" {
             for source in sources {
                 var header = ScriptHeader()
-                if let objection = source.withView({ ScriptHeader.readLibrary($0, into: &header) }) {
-                    return Array(objection.utf8).withView { reply.error($0) }
+                if let rejection = source.withView({ ScriptHeader.readLibrary($0, into: &header) }) {
+                    return Array(rejection.utf8).withView { reply.error($0) }
                 }
                 if execution.library(header.name) != nil {
                     return reply.error(text: "ERR Library \(String(decoding: header.name, as: UTF8.self)) already exists")
@@ -293,15 +293,15 @@ extension ScriptingCommands {
         }
         let before = policy == "flush" ? execution.libraryNames().map { execution.library($0)?.array ?? [] } : []
         if policy == "flush" { execution.forgetLibraries() }
-        load(sources, execution) { [unowned execution] objection in
-            guard let objection else { return reply.ok() }
-            // All or nothing: what was there comes back.
+        load(sources, execution) { [unowned execution] rejection in
+            guard let rejection else { return reply.ok() }
+            // All or nothing: restore the previous libraries.
             execution.inSlices(before[...]) { source in
                 if case .success(let library) = source.withView({ engine.load($0, isNew: false) }) {
                     keep(library, source, engine)
                 }
             } then: {
-                objection.withView { reply.error($0) }
+                rejection.withView { reply.error($0) }
             }
         }
     }
@@ -342,7 +342,7 @@ extension Execution {
         return names.ordered { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// Forgets a library; false where there is none of the name.
+    /// Removes a library; false if it does not exist.
     func forgetLibrary(_ name: [UInt8]) -> Bool {
         guard let source = library(name) else { return false }
         scripts.libraryWent(bytes: source.count)

@@ -11,23 +11,23 @@ struct ScriptFunction {
     let callback: Value
 }
 
-/// A library of functions, as it was loaded. Its source is a system record of the kind `script`, whose key is `f` and the name.
+/// A loaded function library. Its source is a system key of kind `script`, named `f` plus the library name.
 struct FunctionLibrary {
     let name: [UInt8]
-    /// In order of their names.
+    /// Sorted by name.
     let functions: [ScriptFunction]
-    /// What it needs of the engine's memory.
+    /// The compiled units that it keeps alive in the engine.
     fileprivate let units: [Engine.Unit]
 }
 
 extension ScriptEngine {
-    /// Of the sources of all libraries.
+    /// The maximum total size of all library sources.
     static let librariesBytesMax = 16 << 20
-    /// Of all libraries, from version 3 on.
+    /// The maximum number of functions in all libraries, from cluster version 3 on.
     static let functionsMax = 10_000
     static let tooManyFunctions = "ERR the libraries would have more than \(functionsMax) functions, which is the limit"
 
-    /// All libraries in order of their names, made anew after a start.
+    /// All libraries, sorted by name. The first call after a restart loads them from their sources.
     func loadedLibraries() -> [FunctionLibrary] {
         if let libraries { return libraries }
         var sources: [(name: [UInt8], source: [UInt8])] = []
@@ -37,14 +37,14 @@ extension ScriptEngine {
         sources = sources.ordered { $0.name.lexicographicallyPrecedes($1.name) }
         var all: [FunctionLibrary] = []
         for (_, source) in sources {
-            // One that this build can't load any more has no functions; its source stays.
+            // A library that this build can no longer load has no functions, but its source is kept.
             if case .success(let library) = source.withView({ load($0, isNew: false) }) { all.append(library) }
         }
         libraries = all
         return all
     }
 
-    /// A function by its name, in any case.
+    /// Finds a function by name, ignoring case.
     func function(_ name: ByteView) -> ScriptFunction? {
         for library in loadedLibraries() {
             for function in library.functions where function.name.withView({ ScriptEngine.isSame($0, name) }) { return function }
@@ -64,10 +64,10 @@ extension ScriptEngine {
 
     /// Runs the source of a library, which registers its functions.
     ///
-    /// - Parameter isNew: whether `newSourceLimits` count.
+    /// - Parameter isNew: whether `newSourceLimits` apply.
     func load(_ source: ByteView, isNew: Bool) -> Result<FunctionLibrary, LoadError> {
         var header = ScriptHeader()
-        if let objection = ScriptHeader.readLibrary(source, into: &header) { return .failure(LoadError(objection)) }
+        if let rejection = ScriptHeader.readLibrary(source, into: &header) { return .failure(LoadError(rejection)) }
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         host.countsRegistrations = isNew
         host.execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
@@ -104,8 +104,8 @@ extension ScriptEngine {
                 units: [objects, script]))
     }
 
-    /// What speaks against adding libraries in place of those of their names: two functions may not have one name.
-    func objection(to libraries: [FunctionLibrary], areNew: Bool) -> String? {
+    /// The error that prevents adding or replacing these libraries, if any. Function names must be unique across libraries.
+    func rejectionReason(adding libraries: [FunctionLibrary], areNew: Bool) -> String? {
         let replaced = Set(libraries.map(\.name))
         let others = loadedLibraries().filter { !replaced.contains($0.name) }
         let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
@@ -122,7 +122,7 @@ extension ScriptEngine {
         return nil
     }
 
-    /// Adds a library in place of the one of its name.
+    /// Adds a library, replacing one with the same name.
     func add(_ library: FunctionLibrary) {
         removeLibrary(library.name)
         var all = loadedLibraries()
@@ -130,7 +130,7 @@ extension ScriptEngine {
         libraries = all
     }
 
-    /// Forgets a library, if there is one of the name.
+    /// Removes a library, if it exists.
     func removeLibrary(_ name: [UInt8]) {
         var all = loadedLibraries()
         host.execution.scriptSlice -= all.count * 20

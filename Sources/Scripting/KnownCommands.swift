@@ -1,12 +1,12 @@
 import Base
 import Database
 
-/// Commands that scripts have called, found by the bytes of their names: scripts call the same few again and again. No reference is counted, as the
-/// table keeps its commands. Each node has its own history, so a hit must give exactly what the table would.
+/// A cache of command lookups by name, because scripts call the same few commands repeatedly. References are unmanaged: the table
+/// keeps its commands alive. The cache's content differs between nodes, so a hit must give exactly what the table would.
 final class KnownCommands {
     private struct Slot {
         var name: UInt64
-        /// Zero bytes in front leave `name` as it is.
+        /// Needed because leading zero bytes don't change `name`.
         var length: Int
         var command: Unmanaged<Command>
     }
@@ -21,7 +21,7 @@ final class KnownCommands {
 
     deinit { slots.deallocate() }
 
-    /// What was noted with the name; nil where nothing was, or something else since.
+    /// The cached command with this name, or nil.
     @inline(__always)
     func find(_ name: ByteView) -> Unmanaged<Command>? {
         guard let word = KnownCommands.word(name), let slot = slots[KnownCommands.place(word)], slot.name == word,
@@ -40,7 +40,7 @@ final class KnownCommands {
         slots[KnownCommands.place(word)] = Slot(name: word, length: name.count, command: Unmanaged.passUnretained(command))
     }
 
-    /// The bytes of a name that has no more than eight.
+    /// Packs a name of up to eight bytes into one integer.
     @inline(__always)
     private static func word(_ name: ByteView) -> UInt64? {
         if name.count == 0 || name.count > 8 { return nil }

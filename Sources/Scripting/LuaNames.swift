@@ -1,6 +1,6 @@
 import Lua
 
-/// Fields by which scripts tell the kinds of replies apart, made once for all runs.
+/// The table fields that identify reply types in Lua, created once for all runs.
 struct LuaNames {
     let error, status, double, bigNumber, verbatim, format, string, map, set: ByteString
 

@@ -2,20 +2,21 @@ import Base
 import Lua
 import RESP
 
-/// Replies what a script returned, as Redis documents it: a number as an integer, `false` and `nil` as nothing, a table as its elements up
-/// to the first `nil`, and tables with a field `ok`, `err`, `double`, `map`, `set`, `big_number` or `verbatim_string` as that.
+/// Converts a script's result to a reply, as Redis documents it. A number becomes an integer, `false` and `nil` become null, and
+/// a table becomes an array of its elements up to the first `nil`. A table with a field `ok`, `err`, `double`, `map`, `set`,
+/// `big_number` or `verbatim_string` becomes that type.
 struct LuaReply {
     let heap: Heap
     let names: LuaNames
     let writer: ReplyWriter
-    /// What the script asked for with `redis.setresp`: in protocol 3 truth values stay such.
+    /// The protocol that the script chose with `redis.setresp`. RESP3 keeps booleans as booleans.
     let scriptVersion: RESPVersion
     /// Whether the empty slots of a map or set count towards `valuesMax`: one large, emptied table can appear millions of times.
     let countsEmptySlots: Bool
 
-    /// Tables within tables.
+    /// The maximum nesting depth of tables.
     private static let depthMax = 200
-    /// Values of one reply. A table may hold itself.
+    /// The maximum number of values in one reply. A table may contain itself.
     private static let valuesMax = 16 << 20
 
     func write(_ value: Value) {
@@ -49,7 +50,7 @@ struct LuaReply {
         return true
     }
 
-    /// As C converts on the processors that Redis runs on: towards 0, and what does not fit is the least number.
+    /// Converts as C does on x86-64: truncates towards 0, and a value out of range becomes the smallest integer.
     private static func integer(_ number: Double) -> Int64 {
         number > -0x1p63 && number < 0x1p63 ? Int64(number) : Int64.min
     }

@@ -2,8 +2,8 @@ import Base
 import Lua
 import RESP
 
-/// Makes Lua values of a command's reply, as Redis documents them: a status is a table with `ok`, an error one with `err`, nothing is
-/// `false` (in protocol 3 `nil`), and the other kinds of protocol 3 are tables with a field of their name.
+/// Converts a command's reply to Lua values, as Redis documents it. A status becomes a table with `ok`, an error a table with
+/// `err`, and null becomes `false` (`nil` in RESP3). The other RESP3 types become tables with a field named after the type.
 struct LuaValueReader {
     let bytes: ByteView
     let heap: Heap
@@ -16,7 +16,7 @@ struct LuaValueReader {
         self.names = names
     }
 
-    /// The next value. Replies of this store are whole, and not nested deep.
+    /// The next value. The reply comes from this node, so it is complete and not deeply nested.
     mutating func next() throws(Failure) -> Value {
         guard let end = bytes.firstIndex(of: 0x0D, from: offset) else {
             unreachable("a reply's lines have ends")
@@ -49,7 +49,7 @@ struct LuaValueReader {
             for _ in 0..<count(line) { try entries.set(try next(), .true, heap) }
             return try table(names.set, Value(entries))
         case UInt8(ascii: "|"):
-            // Attributes of the value that follows: scripts are not shown them.
+            // Skip the attributes of the next value: scripts don't see them.
             for _ in 0..<2 * count(line) { _ = try next() }
             return try next()
         case UInt8(ascii: "_"): return .nil

@@ -17,7 +17,7 @@ extension ScriptEngine: ScriptRunner {
 }
 
 extension ScriptingCommands {
-    /// The runner of a table that has these commands.
+    /// Creates the script runner for a table that has these commands.
     package static func makeRunner(_ execution: Execution) -> any ScriptRunner { ScriptEngine(execution) }
 
     static func engine(of execution: Execution) -> ScriptEngine { engine(execution.runnerForWork()) }

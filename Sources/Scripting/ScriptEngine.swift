@@ -3,13 +3,13 @@ import Database
 import Lua
 import RESP
 
-/// Runs the scripts and functions of an `Execution`. Made when the first one comes: a store without scripts pays nothing for them.
+/// Runs the scripts and functions of an `Execution`. Created on first use, so a cluster without scripts pays nothing for them.
 final class ScriptEngine {
-    /// A script that was compiled.
+    /// A compiled script.
     final class Script {
         let unit: Engine.Unit
         let header: ScriptHeader
-        /// The hash in digits.
+        /// The SHA-1 in hexadecimal.
         let digits: [UInt8]
         /// Whether it is known to be within `newSourceLimits`.
         var passesAsNew = false
@@ -21,51 +21,52 @@ final class ScriptEngine {
         }
     }
 
-    /// What the source of a library may take, which runs in one go. The log may have sources that reach it: a lower limit would carry out
-    /// something else when they are replayed.
+    /// The limits for running a library's source, which can't be suspended. The log may contain sources that reach them, so
+    /// lowering a limit would change the result of a replay.
     static let loadLimits: Limits = {
         var limits = Limits()
         limits.instructionsMax = 20_000_000
         limits.bytesMax = 256 << 20
         return limits
     }()
-    /// The same for what comes from version 3 on. The compiler can't pause, so what takes it far longer than its bytes has a limit.
+    /// The limits for sources submitted from cluster version 3 on. The compiler can't be suspended, so constructs that compile
+    /// slowly for their size are bounded.
     static let newSourceLimits: Limits = {
         var limits = loadLimits
         limits.longNumbersMax = 4096
         limits.formatBytesMax = 1 << 16
         return limits
     }()
-    /// Memory of compiled scripts, after which all are compiled anew.
+    /// When compiled scripts take more memory than this, all are discarded and recompiled on demand.
     private static let compiledBytesMax = 64 << 20
 
     let engine: Engine
     let host: ScriptHost
-    /// The global variables of functions; and those of a library while it is loaded, which has nothing but `redis` then.
+    /// The globals that functions see, and the globals of a library while it loads, which contain only `redis`.
     let functionGlobals: Table
     let loadGlobals: Table
-    /// Libraries by name; nil until they are needed after a start.
+    /// Sorted by name; nil until first needed after a restart.
     var libraries: [FunctionLibrary]?
     private var compiled: [[UInt8]: Script] = [:]
     private var compiledBytes = 0
-    /// Scripts that EVALSHA has found, by the last bits of their hashes: most calls are of a few.
+    /// A cache for EVALSHA, indexed by the last bits of the hash. Most calls go to a few scripts.
     private var called = [Script?](repeating: nil, count: 64)
     private let names: LuaNames
-    /// KEYS and ARGV, which scripts have as global variables.
+    /// The globals KEYS and ARGV.
     private var variables: [Engine.Variable] = []
 
-    /// Of the run that has begun and is not over: the name of the function or the hash of the script, where its reply goes, and the database that
-    /// was selected before. Set in place, as to hand them on costs a short script more than its own work.
+    /// The state of the current run: the function name or script hash, where its reply goes, and the database that was selected
+    /// before it. These are properties because passing them around costs more than a short script does.
     private(set) var isAtWork = false
     private(set) var isFunctionAtWork = false
     private var label: [UInt8] = []
     private var reply: ReplyWriter
     private var database = 0
-    /// Runs that have begun.
+    /// The number of runs started.
     private(set) var runCount: UInt64 = 0
-    /// Work of a collection counts in a slice, too: as much as this for each of its steps.
+    /// Garbage collection counts against the slice too: this many instructions per step.
     private static let collectionStep = 1 << 14
-    /// To compile a byte takes as long as so many instructions.
+    /// Compiling one byte takes about as long as this many instructions.
     static let instructionsPerByte = 10
 
     init(_ execution: Execution) {
@@ -96,22 +97,22 @@ final class ScriptEngine {
 
     // MARK: scripts
 
-    /// The script of a hash, compiled if need be; nil after the error was replied, or left for the next slice.
+    /// The script with this hash, compiled if necessary. Returns nil on an error, which is replied now or in the next slice.
     func script(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Script? {
         let execution = host.execution
         let known = compiled[hash]
         if let known, known.passesAsNew { return known }
-        // The state decides which limits count, never what this node has compiled or run before.
+        // The replicated state decides which limits apply, never what this node has compiled or run before.
         let isNew = execution.clusterVersion >= .third && execution.script(hash) == nil
         if let known, !isNew { return known }
         forget(hash)
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         var header = ScriptHeader()
-        if let objection = ScriptHeader.read(source, into: &header, at: execution.clusterVersion) {
-            reply.error(text: objection)
+        if let rejection = ScriptHeader.read(source, into: &header, at: execution.clusterVersion) {
+            reply.error(text: rejection)
             return nil
         }
-        // The compiler can't stand still in the middle, but what follows it can wait: one turn has one long source at the most.
+        // The compiler can't be suspended, but the work after it can wait. So one turn compiles at most one long source.
         execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
@@ -138,13 +139,13 @@ final class ScriptEngine {
         engine.discard(script.unit)
     }
 
-    /// The script of a hash in digits, where EVALSHA has found it before and it is still kept.
+    /// The script with this hexadecimal hash, if it is in the EVALSHA cache.
     func calledBefore(_ digits: ByteView) -> Script? {
         guard let script = called[ScriptEngine.place(digits)], script.digits.withView({ $0.equals(digits) }) else { return nil }
         return script
     }
 
-    /// Notes a script that is kept.
+    /// Adds a stored script to the EVALSHA cache.
     func noteCall(_ script: Script) { called[script.digits.withView(ScriptEngine.place)] = script }
 
     private static func place(_ digits: ByteView) -> Int { Int(digits[38] & 7) << 3 | Int(digits[39] & 7) }
@@ -156,7 +157,7 @@ final class ScriptEngine {
 
     // MARK: running
 
-    /// Runs a script whose arguments are the command's from index 3 on, the keys first.
+    /// Runs a script. Its keys, then its other arguments, start at the command's argument 3.
     func run(_ script: Script, keys: Int, isReadOnly: Bool) {
         let execution = host.execution
         if !execution.admitsScript(declaring: script.header.byteCount == 0 ? nil : script.header.flags) { return }
@@ -182,7 +183,7 @@ final class ScriptEngine {
 
     private func begin(label: [UInt8], isReadOnly: Bool, globals: Table?, _ execution: Execution) {
         check(!isAtWork, "one script runs at a time")
-        // Nothing can be compiled while a script stands still, and somebody may ask for the libraries.
+        // Nothing can be compiled while a script is suspended, and the node may need the libraries during that time.
         if libraries == nil && execution.scripts.libraryCount > 0 { _ = loadedLibraries() }
         isAtWork = true
         isFunctionAtWork = globals != nil
@@ -202,7 +203,7 @@ final class ScriptEngine {
         execution.clock.scriptBegins()
     }
 
-    /// The keys and the other arguments of the command; nil after the error was replied.
+    /// The tables KEYS and ARGV. Returns nil after replying with an error.
     private func tables(_ keys: Int, _ execution: Execution) -> (keys: Value, arguments: Value)? {
         let words = execution.arguments
         do throws(Failure) {
@@ -225,20 +226,21 @@ final class ScriptEngine {
         return Value(table)
     }
 
-    /// Goes on with the run until it is over, has used up what is left of the slice, or stands where it needs an order: then it is suspended.
+    /// Continues the run until it ends. Suspends it when the slice is used up, or when it needs a decision from the log
+    /// (`ScriptOrders`).
     ///
-    /// - Parameter willReply: called before it replies.
+    /// - Parameter willReply: called before the script replies.
     func goOn(_ execution: Execution, _ willReply: () -> Void) {
         check(isAtWork, "a run goes on that has begun")
         if execution.scriptSlice <= 0 {
-            // Earlier scripts of this turn have used it up, or the compiler.
+            // Earlier scripts of this turn, or the compiler, have used up the slice.
             execution.isSuspended = true
             return
         }
         let isRead = execution.isRead
         while true {
             let before = engine.instructionsUsed
-            // Long arguments may have taken more than the first stretch.
+            // Long arguments may have used more than the first instruction quota.
             if !isRead && before > execution.scriptOrders.allowed && !engine.isCollecting {
                 execution.scriptOrders.isAwaited = true
             }
@@ -256,7 +258,8 @@ final class ScriptEngine {
             execution.scriptSlice -= max(engine.instructionsUsed - before, 0)
             if case .paused = progress {
                 execution.scriptSlice -= ScriptEngine.collectionStep
-                // At the end of a stretch. A collection that has begun decides first whether there is memory left: the same on every node.
+                // The instruction quota is used up. A collection in progress must finish first, so that every node reaches the
+                // same out-of-memory decision.
                 if engine.instructionsUsed > allowed && !engine.isCollecting { continue }
                 if execution.scriptSlice > 0 { continue }
                 execution.isSuspended = true
@@ -275,7 +278,7 @@ final class ScriptEngine {
         execution.select(database)
     }
 
-    /// Ends the run at work with an error, as somebody wants to have it ended.
+    /// Ends the current run with an error, because a client asked to kill it.
     func endForUser(_ execution: Execution, _ willReply: () -> Void) {
         check(isAtWork, "a run ends that has begun")
         willReply()
@@ -288,16 +291,16 @@ final class ScriptEngine {
         end(execution)
     }
 
-    /// The name of the function at work, or the hash of the script.
+    /// The name of the running function, or the hash of the running script.
     var nameAtWork: [UInt8]? { isAtWork ? label : nil }
 
-    /// Gives up the run at work.
+    /// Abandons the current run.
     func drop() {
         check(isAtWork, "a run is given up that has begun")
         end(host.execution)
     }
 
-    /// Goes on with the source of a library to its end.
+    /// Runs a library's source to its end.
     func resumeLoading() -> Engine.Progress {
         var progress = engine.resume(budget: .max)
         while case .paused = progress { progress = engine.resume(budget: .max) }
@@ -328,7 +331,7 @@ final class ScriptEngine {
         reply.error(text.view)
     }
 
-    /// The text of an error that nobody caught, or of a limit.
+    /// The error text for an uncaught error or an exceeded limit.
     func failure(_ progress: Engine.Progress) -> ByteBuffer {
         let text = ByteBuffer(capacity: 128)
         switch progress {

@@ -2,7 +2,7 @@ import Base
 import Database
 import Lua
 
-/// What the source of a library sees while it is loaded: it registers functions, and has no access to data.
+/// The `redis` table that a library's source sees while it loads. It can register functions but has no access to data.
 extension ScriptHost {
     static func loadLibrary(_ name: String) -> Library {
         var library = ScriptHost.library(name)

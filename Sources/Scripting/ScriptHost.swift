@@ -3,33 +3,33 @@ import Database
 import Lua
 import RESP
 
-/// What a script sees of the store: the functions of `redis`.
+/// The `redis` table that scripts use to call commands.
 final class ScriptHost {
-    /// The one that it belongs to: who owns the engine, and so this. Not counted, as scripts call many commands.
+    /// The owner of the engine, and so of this host. Not reference-counted, because scripts call many commands.
     unowned(unsafe) let execution: Execution
     let names: LuaNames
-    /// Of the replies that the script gets (`redis.setresp`).
+    /// The protocol of the replies that the script gets (`redis.setresp`).
     private(set) var version = RESPVersion.two
-    /// Nothing may be written.
+    /// Whether the script may only read.
     private var isReadOnly = false
     private(set) var isRunning = false
-    /// Whether the script at work has carried out a command with the flag `write`, which PUBLISH is not.
+    /// Whether the running script has executed a command with the flag `write`. PUBLISH doesn't have that flag.
     private(set) var hasWritten = false
-    /// Words and reply of the command at work.
+    /// The arguments and reply of the command being called.
     private let words = ByteBuffer(capacity: 256)
     private let arguments = Arguments()
     private let reply = ByteBuffer(capacity: 256)
     private let writers: (two: ReplyWriter, three: ReplyWriter)
     private let known = KnownCommands()
-    /// Instructions that the command at work counts as, beyond what PING does.
+    /// The instructions charged for the command being called, beyond the cost of a PING.
     private var commandCost = 0
-    /// Whom a script on the way of reads asks for INFO and the like.
+    /// Answers INFO and similar commands for a script that runs as a read.
     weak var node: (any ScriptNode)?
 
-    /// While a library is loaded: the functions that it has registered.
+    /// Whether a library is loading, and the functions that it has registered so far.
     private(set) var isLoading = false
     var registered: [ScriptFunction] = []
-    /// Whether they count as instructions: not in a library that was accepted before version 3.
+    /// Whether registrations are charged instructions. They are not for a library accepted before cluster version 3.
     var countsRegistrations = false
     var registeredNames: Set<[UInt8]> = []
 
@@ -86,7 +86,7 @@ final class ScriptHost {
             ], texts: [("REDIS_VERSION", RedisVersion.text)])
     }
 
-    /// Scripts that catch an error of `redis.call` get its text, as they did before errors were tables.
+    /// Makes `pcall` return the text of a `redis.call` error, as it did in Redis before errors became tables.
     static func replaceProtectedCall(in engine: Engine) throws(Failure) {
         let name = engine.heap.makeString("pcall")
         let function = engine.makeFunction(
@@ -106,14 +106,14 @@ final class ScriptHost {
         return unsafeDowncast(host, to: ScriptHost.self)
     }
 
-    /// An error as scripts have it: a table with the text in `err`, which begins with a code.
+    /// An error as scripts see it: a table whose field `err` holds the text, starting with an error code.
     private static func error(_ text: ByteView, _ heap: Heap) throws(Failure) -> Value {
         let table = heap.makeTable(entries: 1)
         try table.set(heap.makeString("err"), Value(heap.makeString(text)), heap)
         return Value(table)
     }
 
-    /// The same, thrown.
+    /// The same error, for throwing.
     static func raised(_ text: StaticString, _ heap: Heap) -> Failure {
         do throws(Failure) { return .value(try error(text, heap)) } catch { return error }
     }
@@ -131,14 +131,14 @@ final class ScriptHost {
         let heap: Heap = call.heap
         let answer: Value
         var isError: Bool = true
-        if let objection = try host.takeWords(call) {
-            answer = try error(objection, heap)
+        if let rejection = try host.takeArguments(call) {
+            answer = try error(rejection, heap)
         } else {
-            // PING takes as long as so many instructions, a short SET as 150, and more bytes take longer.
+            // A PING takes as long as 30 instructions and a short SET as 150. More bytes take longer.
             try call.charge(30 + host.words.count / 32)
             host.commandCost = 0
-            if let objection = host.carryOut(host.execution) {
-                answer = try error(objection, heap)
+            if let rejection = host.execute(host.execution) {
+                answer = try error(rejection, heap)
             } else {
                 let reply = host.reply.view
                 try call.charge(host.commandCost + reply.count / 16)
@@ -153,8 +153,8 @@ final class ScriptHost {
         return answer
     }
 
-    /// Takes the arguments of `redis.call` as a command's words; returns what is wrong with them.
-    private func takeWords(_ call: Call) throws(Failure) -> StaticString? {
+    /// Copies the arguments of `redis.call` into `arguments`. Returns an error text if they are invalid.
+    private func takeArguments(_ call: Call) throws(Failure) -> StaticString? {
         if !isRunning { return "ERR redis.call/pcall can only be called inside a script invocation" }
         if call.count == 0 { return "ERR Please specify at least one argument for this redis lib call" }
         words.truncate(to: 0)
@@ -177,13 +177,13 @@ final class ScriptHost {
         return nil
     }
 
-    /// Carries out the command in `arguments`; returns why not.
-    private func carryOut(_ execution: Execution) -> StaticString? {
+    /// Executes the command in `arguments`. Returns an error text if a script may not call it.
+    private func execute(_ execution: Execution) -> StaticString? {
         reply.truncate(to: 0)
         if execution.clusterVersion >= .second, let found = known.find(arguments[0]) {
             return found._withUnsafeGuaranteedRef { command in
                 command.accepts(argumentCount: arguments.count)
-                    ? carryOut(command, execution)
+                    ? execute(command, execution)
                     : "ERR Wrong number of args calling Redis command from script"
             }
         }
@@ -201,7 +201,7 @@ final class ScriptHost {
         if command.body != nil {
             if command.isNodeSpecific && !execution.isRead { return Execution.nodeSpecificError }
             known.note(arguments[0], command)
-            return carryOut(command, execution)
+            return execute(command, execution)
         }
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return ScriptHost.onlyReads }
@@ -227,9 +227,9 @@ final class ScriptHost {
         return nil
     }
 
-    private func carryOut(_ command: Command, _ execution: Execution) -> StaticString? {
+    private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && isRefusedToReaders(command) { return ScriptHost.onlyReads }
+        if isReadOnly && isRefusedInReadOnlyScript(command) { return ScriptHost.onlyReads }
         if !execution.admits(command, arguments.views, inScriptThatWrote: hasWritten, writers.two) { return nil }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
@@ -250,13 +250,13 @@ final class ScriptHost {
         return nil
     }
 
-    /// Counts the work of the command that was carried out. Before version 3 it counts for the slice alone.
+    /// Charges the work of the command just executed. Before cluster version 3 it counts only against the slice.
     private func count(_ kind: CommandWork, of command: Command, _ execution: Execution) {
         if let less = kind.endedEarly(arguments, reply: reply.view) { execution.scriptMeter.work = less }
         let type = reply.view[0]
         // SORT may fail at its last element, whereas LCS refuses what would take too long.
         if type != UInt8(ascii: "-") || kind != .pairsOfBytes {
-            // Elements take longer than the bytes of one string.
+            // Converting many elements takes longer than converting one string of the same size.
             let work =
                 max(0, execution.scriptMeter.work + kind.after(arguments, execution))
                 + (type == UInt8(ascii: "$") ? 0 : reply.count / 4)
@@ -265,13 +265,14 @@ final class ScriptHost {
         if execution.scriptMeter.isTurnLong?() == true { execution.scriptSlice = 0 }
     }
 
-    /// From version 3 on the flags decide, as in Redis: also of PFCOUNT, and of SORT without STORE.
-    private func isRefusedToReaders(_ command: Command) -> Bool {
+    /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE.
+    private func isRefusedInReadOnlyScript(_ command: Command) -> Bool {
         command.scope(of: arguments) == .write
             || execution.clusterVersion >= .third && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
 
-    /// WAIT: how many nodes have something, each node knows by itself, and here all must have the same. So it is as if the timeout had passed.
+    /// WAIT. Replication progress is local to each node, but all nodes must get the same reply. So it replies as if it had timed
+    /// out.
     private func wait(_ writer: ReplyWriter) -> StaticString? {
         if parseInteger(arguments[1]) == nil { return "ERR value is not an integer or out of range" }
         guard let timeout = parseInteger(arguments[2]) else { return "ERR timeout is not an integer or out of range" }
@@ -297,7 +298,7 @@ final class ScriptHost {
             return call.push(try error("ERR wrong number or type of arguments", call.heap))
         }
         let message = ByteBuffer(capacity: text.count + 4)
-        // "-CODE text" has its code, and so has any other text with a blank.
+        // A text with a space starts with its own error code, as in "-CODE text".
         let rest = text.count > 0 && text[0] == UInt8(ascii: "-") ? text.dropFirst(1) : text
         if rest.firstIndex(of: 0x20) == nil { message.append("ERR ") }
         message.append(rest)
@@ -324,12 +325,13 @@ final class ScriptHost {
         SHA1.digits(of: SHA1.hash(bytes.view)).withView { call.push($0) }
     }
 
-    /// The first argument as a number. From version 3 on as Redis reads it: a string will do, and a fraction is dropped.
+    /// The first argument as a number. From cluster version 3 on it is read as in Redis: a string is accepted, and a fraction is
+    /// dropped.
     private static func setting(_ call: Call) -> Double? {
         host(call).execution.clusterVersion < .third ? call[0].number : (try? call.integer(0)).map { Double($0) }
     }
 
-    /// `redis.log`: one line, in the log of the node that has the client.
+    /// `redis.log`: writes one line to the log of the client's node.
     private static func log(_ call: inout Call) throws(Failure) {
         if call.count < 2 { throw raised("ERR redis.log() requires two arguments or more.", call.heap) }
         guard let level = setting(call) else {
@@ -360,7 +362,7 @@ final class ScriptHost {
         host(call).version = number == 3 ? .three : .two
     }
 
-    /// `redis.set_repl`: what a script writes is on every node, whatever it wishes for.
+    /// `redis.set_repl`: only REPL_ALL is accepted, because a script's writes are always replicated.
     private static func setReplication(_ call: inout Call) throws(Failure) {
         if call.count != 1 { throw raised("ERR redis.set_repl() requires two arguments.", call.heap) }
         guard let flags = setting(call), flags >= 0, flags <= 3 else {
@@ -374,7 +376,7 @@ final class ScriptHost {
     /// `redis.acl_check_cmd`: whether the script's user may run a command.
     private static func checkPermission(_ call: inout Call) throws(Failure) {
         let host = host(call)
-        if let objection = try host.takeWords(call) { throw .value(try error(objection, call.heap)) }
+        if let rejection = try host.takeArguments(call) { throw .value(try error(rejection, call.heap)) }
         guard case .command(let command) = host.execution.resolveForScript(host.arguments) else {
             throw raised("ERR Invalid command passed to redis.acl_check_cmd()", call.heap)
         }

@@ -1,6 +1,8 @@
-// Scripting: scripts and functions at work, between `Lua` and `Database`.
+// Scripting: runs scripts and functions, between `Lua` and `Database`.
 //
-// Owns EVAL, SCRIPT, FUNCTION and FCALL, what is compiled, the library `redis` of scripts, and the translation of replies in both directions.
-// It never owns anything replicated: sources, limits and the log's orders are `Database`'s, which knows this module as a `ScriptRunner`.
+// Owns EVAL, SCRIPT, FUNCTION and FCALL, the compiled code, the `redis` table of scripts, and the conversion of replies in both
+// directions. It owns no replicated state: sources, limits and decisions from the log belong to `Database`, which knows this
+// module only as a `ScriptRunner`.
 //
-// Start with `ScriptingCommands`, then `ScriptEngine` (a run) and `ScriptHost` (what a script calls); docs/internals/scripting.md.
+// Start with `ScriptingCommands`, then `ScriptEngine` (one run) and `ScriptHost` (what a script calls). See
+// docs/internals/scripting.md.

@@ -76,7 +76,7 @@ package enum ScriptingCommands {
     private static func evalHash(_ execution: Execution) { runKnown(execution, isReadOnly: false) }
     private static func evalHashReadOnly(_ execution: Execution) { runKnown(execution, isReadOnly: true) }
 
-    /// How many of the words are keys; nil after the error was replied.
+    /// The `numkeys` argument. Returns nil after replying with an error.
     private static func keyCount(_ execution: Execution) -> Int? {
         guard let count = parseInteger(execution.arguments[2]) else {
             execution.notInteger()
@@ -100,16 +100,17 @@ package enum ScriptingCommands {
         let engine = engine(of: execution)
         guard let script = engine.script(hash, source, execution.reply), mayRun(script, isReadOnly, execution) else { return }
         engine.run(script, keys: keys, isReadOnly: isReadOnly)
-        // Its node has had it kept before (`ScriptRoute`).
+        // The node stored the script through the log before this read (`ScriptRoute`).
         if execution.isRead { return }
-        // Behind the run: keeping it may forget others, and where there is no room the script itself. That is no reason not to run it.
+        // Store it after the run: storing may evict other scripts or, if there is no space, this one. It must run anyway.
         if execution.isSuspended {
             return execution.whenOver { [unowned execution] in _ = execution.keepScript(hash, source, isLoaded: false) }
         }
         _ = execution.keepScript(hash, source, isLoaded: false)
     }
 
-    /// The hash of a source; nil after the error was replied for one that no version has accepted, which would take long to hash.
+    /// The hash of a source. Replies with an error and returns nil for a source that is too long for any version, and slow to
+    /// hash.
     private static func hash(of source: ByteView, _ execution: Execution) -> [UInt8]? {
         if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .third {
             return SHA1.hash(source)
@@ -120,7 +121,7 @@ package enum ScriptingCommands {
         return nil
     }
 
-    /// Whoever says what a script does has to say that it only reads.
+    /// A script that declares flags must declare `no-writes` to run through a read-only command.
     private static func mayRun(_ script: ScriptEngine.Script, _ isReadOnly: Bool, _ execution: Execution) -> Bool {
         if !isReadOnly || script.header.byteCount == 0 || script.header.flags.contains(.noWrites) { return true }
         let reply = execution.reply
@@ -130,7 +131,7 @@ package enum ScriptingCommands {
 
     private static func runKnown(_ execution: Execution, isReadOnly: Bool) {
         let unknown: StaticString = "NOSCRIPT No matching script. Please use EVAL."
-        // What has another length is no hash, whatever follows it.
+        // An argument of another length is not a hash, whatever the other arguments are.
         if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
         guard let keys = keyCount(execution) else { return }
         if let engine = execution.scriptRunner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
@@ -153,9 +154,9 @@ package enum ScriptingCommands {
         let source = execution.arguments[2]
         guard let hash = hash(of: source, execution) else { return }
         if engine(of: execution).script(hash, source, execution.reply) == nil { return }
-        let (objection, reply) = (execution.keepScript(hash, source, isLoaded: true), execution.reply)
+        let (rejection, reply) = (execution.keepScript(hash, source, isLoaded: true), execution.reply)
         execution.withinSlice {
-            if let objection { return reply.error(text: objection) }
+            if let rejection { return reply.error(text: rejection) }
             SHA1.digits(of: hash).withView { reply.bulk($0) }
         }
     }
@@ -178,7 +179,7 @@ package enum ScriptingCommands {
         execution.reply.ok()
     }
 
-    /// None is at work when this is carried out: the node answers beside one.
+    /// No script is running when this body executes; the node answers while one is.
     private static func scriptKill(_ execution: Execution) { execution.reply.error("NOTBUSY No scripts in execution right now.") }
 
     private static func scriptDebug(_ execution: Execution) {

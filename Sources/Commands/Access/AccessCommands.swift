@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// The subcommands of ACL that change or read the users. The others are the node's.
+// ACL. The subcommands that read or change users have bodies here; the node answers the others.
 enum AccessCommands {
     private static let usual: CommandFlags = [.noScript, .loading, .stale]
     private static let admin = usual.union(.admin)

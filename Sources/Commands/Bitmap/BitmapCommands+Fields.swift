@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// BITFIELD: integers of any width at any place of a string.
+// BITFIELD: integers of any width at any offset in a string.
 extension BitmapCommands {
     static let fieldsDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -27,17 +27,17 @@ extension BitmapCommands {
 
     private enum FieldAction { case get, set, increment }
 
-    /// One of the operations of a command.
+    /// One GET, SET or INCRBY of the command.
     private struct FieldOperation {
         var action: FieldAction
         var overflow: Overflow
         var isSigned: Bool
         var bits: Int
         var offset: Int
-        /// What is set or added.
+        /// The value to set or add.
         var operand: Int64 = 0
 
-        /// Argument words behind the operation's name.
+        /// The number of arguments after the operation's name.
         var words: Int { action == .get ? 2 : 3 }
     }
 
@@ -61,7 +61,7 @@ extension BitmapCommands {
             key, entry: entry, byteCount: max(text.count, end), isChange: grows || changes(operations, text))
         execution.reply.array(operations.count)
         var isChanged = false
-        for operation in operations where carryOut(operation, bytes, execution.reply, grows: grows) { isChanged = true }
+        for operation in operations where execute(operation, bytes, execution.reply, grows: grows) { isChanged = true }
         if isChanged { execution.notify(.string, "setbit", key) }
     }
 
@@ -75,7 +75,7 @@ extension BitmapCommands {
         replyFields(execution, operations, entry.map { execution.text(of: $0) } ?? .empty)
     }
 
-    /// BITFIELD only reads where it has nothing but GETs.
+    /// BITFIELD only reads its key if all operations are GETs.
     @Sendable
     static func bitfieldKeyFlags(_ arguments: Arguments) -> KeyFlags {
         var index = 2
@@ -91,9 +91,9 @@ extension BitmapCommands {
         return [.readOnly, .access]
     }
 
-    // MARK: reading the words
+    // MARK: parsing
 
-    /// Nil after the error was replied.
+    /// Returns nil after replying with an error.
     private static func fieldOperations(_ execution: Execution) -> [FieldOperation]? {
         let arguments = execution.arguments
         var operations: [FieldOperation] = []
@@ -164,15 +164,15 @@ extension BitmapCommands {
         return (isSigned, Int(bits))
     }
 
-    // MARK: carrying out
+    // MARK: executing
 
-    /// Replies operations that only read, or change nothing.
+    /// Replies to operations that change nothing.
     private static func replyFields(_ execution: Execution, _ operations: [FieldOperation], _ text: ByteView) {
         execution.reply.array(operations.count)
         for operation in operations { replyField(operation, value(operation, text), execution.reply) }
     }
 
-    /// Replies what an operation answers where the field held `old`; returns what it writes.
+    /// Replies to one operation whose field held `old`. Returns the value to write.
     @discardableResult
     private static func replyField(_ operation: FieldOperation, _ old: Int64, _ reply: ReplyWriter) -> Int64? {
         if operation.action == .get {
@@ -194,7 +194,7 @@ extension BitmapCommands {
         return Int64(bitPattern: raw << unused) >> Int64(unused)
     }
 
-    /// Whether any operation alone would change the text.
+    /// Whether any single operation would change the string.
     private static func changes(_ operations: [FieldOperation], _ text: ByteView) -> Bool {
         for operation in operations where operation.action != .get {
             let old = value(operation, text)
@@ -203,8 +203,8 @@ extension BitmapCommands {
         return false
     }
 
-    /// Whether it changed the string, which has just grown for it or not.
-    private static func carryOut(
+    /// Executes the operations. Returns whether the string changed, which includes having just grown for them.
+    private static func execute(
         _ operation: FieldOperation, _ bytes: UnsafeMutableRawBufferPointer, _ reply: ReplyWriter, grows: Bool
     ) -> Bool {
         let old = value(operation, ByteView(UnsafeRawBufferPointer(bytes)))
@@ -213,7 +213,7 @@ extension BitmapCommands {
         return grows || new != old
     }
 
-    /// What is written; nil where it does not fit and the operation is to fail then.
+    /// The value to write; nil on overflow with OVERFLOW FAIL.
     private static func result(_ operation: FieldOperation, _ old: Int64) -> Int64? {
         let isSet = operation.action == .set
         let base = isSet ? operation.operand : old
@@ -233,8 +233,8 @@ extension BitmapCommands {
         }
     }
 
-    /// The end of the range over which the sum goes; nil where it fits. Differences wrap around as in Redis, so that a SET of a
-    /// number near the smallest one saturates to the same end.
+    /// The limit that the sum overflows; nil if it fits. Differences wrap around as in Redis, so that a SET of a number near the
+    /// minimum saturates to the same limit.
     private static func signedLimit(_ base: Int64, _ increment: Int64, _ bits: Int) -> Int64? {
         let largest = Int64.max >> Int64(64 - bits)
         let smallest = -largest - 1
@@ -251,7 +251,7 @@ extension BitmapCommands {
 
     private static func unsignedLimit(_ base: Int64, _ increment: Int64, _ operation: FieldOperation) -> Int64? {
         let largest = Int64.max >> Int64(63 - operation.bits)
-        // A negative number that is to be set is a large one.
+        // A negative value to set counts as a large unsigned one.
         if base < 0 || base > largest || (increment > 0 && increment > largest - base) { return largest }
         return increment < 0 && increment < -base ? 0 : nil
     }

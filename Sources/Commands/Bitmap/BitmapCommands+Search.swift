@@ -20,17 +20,17 @@ extension BitmapCommands {
             body: .read(bitpos, reply: .replicated, work: .argumentsAndReply)),
     ]
 
-    /// The words of BITCOUNT and BITPOS from the first end of the range on.
+    /// The range arguments of BITCOUNT and BITPOS.
     private struct Range {
         var start: Int64 = 0
-        /// Nil where the range goes to the end of the string.
+        /// Nil if the range extends to the end of the string.
         var end: Int64?
         var isBits = false
 
-        /// Whether both ends are counted from the end and stand in the wrong order.
+        /// Whether both indexes are negative and in the wrong order.
         var isBackwards: Bool { start < 0 && start > end ?? -1 }
 
-        /// The bits that it means in a string of `count` bytes; nil where it is empty.
+        /// The range's bits in a string of `count` bytes; nil if it is empty.
         func bits(count: Int) -> ClosedRange<Int>? {
             let total = Int64(count) << (isBits ? 3 : 0)
             var (first, last) = (start, end ?? total - 1)
@@ -42,8 +42,8 @@ extension BitmapCommands {
         }
     }
 
-    /// Reads the range from argument `index` on: of BITPOS the unit before the end, of BITCOUNT behind it, and not at all where the
-    /// range is backwards, as Redis does. Nil after the error was replied.
+    /// Parses the range from argument `index` on, in Redis's order: BITPOS checks the unit before the end; BITCOUNT checks it
+    /// afterwards, and not at all if the range is backwards. Returns nil after replying with an error.
     private static func range(_ execution: Execution, from index: Int, unitFirst: Bool) -> Range? {
         let arguments = execution.arguments
         var range = Range()
@@ -75,7 +75,7 @@ extension BitmapCommands {
 
     private static func bitcount(_ execution: Execution) {
         let arguments = execution.arguments
-        // As in Redis 7, the key comes first: where it is absent, wrong arguments are no error.
+        // As in Redis 7, the key is checked first: if it is absent, invalid arguments are not an error.
         guard let entry = execution.lookupRead(arguments[1]) else { return execution.reply.integer(0) }
         if !entry.isString { return execution.wrongType() }
         var asked = Range()
@@ -109,7 +109,7 @@ extension BitmapCommands {
         let place = Bits.first(bit == 1, in: text, bits)
         execution.scriptMeter.passed(bytes: ((place ?? bits.upperBound) - bits.lowerBound) / 8)
         if let place { return execution.reply.integer(place) }
-        // Behind a string that is searched to its end stand zeros for ever.
+        // Without an explicit end, the string counts as padded with zeros.
         execution.reply.integer(bit == 0 && asked.end == nil ? text.count * 8 : -1)
     }
 }

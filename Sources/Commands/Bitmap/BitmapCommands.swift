@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Single bits, and whole bitmaps combined.
+// Single bits, and BITOP.
 enum BitmapCommands {
     static let definitions: [CommandDefinition] = .sorted(basicDefinitions, fieldsDefinitions, searchDefinitions)
 
@@ -27,8 +27,8 @@ enum BitmapCommands {
             body: .write(setbit, reply: .short, work: .growth)),
     ]
 
-    /// The number of a bit, or of a field of `bits` bits where it is written with a `#`; nil when it is none, or beyond what a string may
-    /// hold.
+    /// Parses a bit offset, or with `#` the index of a field of `bits` bits. Nil if it is invalid or beyond the maximum string
+    /// length.
     static func offset(_ text: ByteView, fieldBits bits: Int64? = nil) -> Int? {
         let isCounted = bits != nil && !text.isEmpty && text[0] == UInt8(ascii: "#")
         guard let number = parseInteger(isCounted ? text.dropFirst(1) : text) else { return nil }
@@ -52,7 +52,7 @@ enum BitmapCommands {
         if let entry, !entry.isString { return execution.wrongType() }
         let place = offset >> 3
         let mask = UInt8(0x80) >> UInt8(offset & 7)
-        // A bit that is so already is no change; but the string is a "raw" one afterwards, as in Redis.
+        // Setting a bit to its current value is not a change, but the string's encoding becomes "raw", as in Redis.
         if let entry, entry.isRaw, place < entry.bytes.count, (entry.bytes[place] & mask != 0) == (bit == 1) {
             return execution.reply.integer(bit)
         }
@@ -88,7 +88,7 @@ enum BitmapCommands {
         if operation == .not, arguments.count != 4 {
             return execution.reply.error("ERR BITOP NOT must be called with a single source key.")
         }
-        // Texts of integers are made; they stay here while the views of them are used.
+        // Holds the decimal texts of integer values while views of them are in use.
         let numbers = execution.scratch
         numbers.removeAll()
         var made: [(source: Int, start: Int, end: Int)] = []
@@ -120,7 +120,7 @@ enum BitmapCommands {
             return execution.reply.integer(0)
         }
         if !execution.reserve(count) { return }
-        // The target may be one of the sources: it gets new memory, and lives until that is filled.
+        // The target may be one of the sources. It gets new memory, and the old value lives until that is filled.
         execution.setString(key, byteCount: count) { Bits.combine(operation, sources, into: $0) }
         execution.notify(.string, "set", key)
         execution.reply.integer(count)

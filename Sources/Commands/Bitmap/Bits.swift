@@ -33,11 +33,11 @@ enum Bits {
         return count(view.slice(first, last - first + 1)) - outside
     }
 
-    /// Number of the first bit in `range` that is `bit`; nil when all are the other one.
+    /// The index of the first bit in `range` that equals `bit`; nil if there is none.
     static func first(_ bit: Bool, in view: ByteView, _ range: ClosedRange<Int>) -> Int? {
         let end = range.upperBound >> 3
         check(range.lowerBound >= 0 && end < view.count, "a range of bits lies inside its string")
-        // A byte or word without what is looked for.
+        // The value of a byte or word that does not contain the wanted bit.
         let flip: UInt64 = bit ? 0 : .max
         var index = range.lowerBound >> 3
         var found = (view[index] ^ UInt8(truncatingIfNeeded: flip)) & UInt8(0xFF >> (range.lowerBound & 7))
@@ -52,7 +52,7 @@ enum Bits {
         return place <= range.upperBound ? place : nil
     }
 
-    /// The unsigned number of `bits` bits (64 at most) from bit `offset` on; what lies behind the end is zero.
+    /// The unsigned number in `bits` bits (at most 64) from bit `offset` on. Bits past the end are zero.
     static func field(_ view: ByteView, offset: Int, bits: Int) -> UInt64 {
         check(offset >= 0 && bits >= 1 && bits <= 64, "a field has 1 to 64 bits")
         let first = offset >> 3
@@ -83,14 +83,15 @@ enum Bits {
     /// What BITOP does.
     enum Operation { case and, or, xor, not }
 
-    /// Writes the combination of `sources` to `target`, which is as long as the longest; the others count as filled up with zeros.
+    /// Writes the combination of `sources` to `target`, which is as long as the longest source. Shorter ones count as padded with
+    /// zeros.
     static func combine(_ operation: Operation, _ sources: [ByteView], into target: UnsafeMutableRawBufferPointer) {
         guard let first = sources.first, let start = target.baseAddress else { return }
         check(first.count <= target.count, "a result is as long as the longest source")
         if operation == .not { return complement(first, into: target) }
         start.copyMemory(from: first.start, byteCount: first.count)
         (start + first.count).initializeMemory(as: UInt8.self, repeating: 0, count: target.count - first.count)
-        // In pieces that stay in the cache while all sources pass over them.
+        // Work in chunks that stay in the cache while all sources are applied.
         let piece = 1 << 14
         for begin in stride(from: 0, to: target.count, by: piece) {
             let size = min(piece, target.count - begin)

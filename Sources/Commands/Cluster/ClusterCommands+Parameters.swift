@@ -12,7 +12,8 @@ extension ClusterCommands {
             body: .write(setParameter, reply: .short, work: .argumentsAndReply))
     ]
 
-    /// KV.SET-PARAMETER name value [name value …]: a node turns CONFIG SET of replicated parameters into it, so that every node answers alike.
+    /// KV.SET-PARAMETER name value [name value …]. A node turns CONFIG SET of replicated parameters into this command, so that
+    /// all nodes apply it.
     private static func setParameter(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count % 2 != 1 { return execution.wrongArgumentCount() }
@@ -48,8 +49,8 @@ extension ClusterCommands {
                 return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
             }
         }
-        if let volatileChannels, let objection = execution.setVolatileChannels(volatileChannels) {
-            return execution.reply.error(text: objection)
+        if let volatileChannels, let rejection = execution.setVolatileChannels(volatileChannels) {
+            return execution.reply.error(text: rejection)
         }
         if let sentinelNames { execution.setSentinelNames(sentinelNames) }
         if let passwordHash { execution.requirePassword(passwordHash) }

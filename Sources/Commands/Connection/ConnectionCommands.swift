@@ -112,7 +112,7 @@ enum ConnectionCommands {
             summary: "Chooses the database of the connection.", kind: .select),
     ]
 
-    /// CLIENT UNBLOCK: ends the wait of a connection of the same node. Carried out in the log, as waiting is.
+    /// CLIENT UNBLOCK: unblocks a connection of the same node. It goes through the log, because blocked commands are replicated.
     private static func clientUnblock(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 4 { return execution.wrongArgumentCount() }

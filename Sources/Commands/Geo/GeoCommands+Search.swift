@@ -3,7 +3,7 @@ import Database
 import RESP
 import Scripting
 
-// Searching around a position. All six commands and GEOSEARCHSTORE are one search with different words.
+// Searches around a position. All these commands share one search and differ only in their arguments.
 extension GeoCommands {
     private static let unit = "(M | KM | FT | MI)"
     private static let shape = "(BYRADIUS (radius:d \(unit)) | BYBOX (width:d height:d \(unit)))"
@@ -14,7 +14,7 @@ extension GeoCommands {
         O(N + log M) for N members in the cells around the shape and M of the sorted set; with an order, O(N log N) more
         """
 
-    /// The key behind STORE or STOREDIST.
+    /// The key after STORE or STOREDIST.
     private static func targets(from index: Int) -> [KeySpecification] {
         ["STORE", "STOREDIST"].map {
             KeySpecification(
@@ -97,7 +97,7 @@ extension GeoCommands {
         var position: GeoHash.Position
         /// In metres.
         var distance: Double
-        /// Its place among all that were found.
+        /// Its index among the members found.
         var number: Int
     }
 

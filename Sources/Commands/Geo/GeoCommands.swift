@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Positions: added, returned, measured. They are the scores of a sorted set; GeoHash says how.
+// Adding and reading positions and distances. Positions are stored as the scores of a sorted set (`GeoHash`).
 enum GeoCommands {
     static let definitions: [CommandDefinition] = .sorted(basicDefinitions, searchDefinitions)
 
@@ -30,7 +30,7 @@ enum GeoCommands {
             body: .read(geopos, reply: .replicated, work: .argumentsAndReply)),
     ]
 
-    /// The words in front of GEOADD's positions.
+    /// The options of GEOADD.
     private struct AddOptions: OptionSet {
         let rawValue: Int
         static let onlyNew = AddOptions(rawValue: 1)
@@ -93,9 +93,9 @@ enum GeoCommands {
         execution.reply.integer(options.contains(.countsChanges) ? added + updated : added)
     }
 
-    // MARK: words
+    // MARK: parsing
 
-    /// The longitude and latitude at two arguments. Nil after the error was replied.
+    /// The longitude and latitude at two arguments. Returns nil after replying with an error.
     static func position(_ execution: Execution, at index: Int) -> GeoHash.Position? {
         guard let longitude = parseDouble(execution.arguments[index]),
             let latitude = parseDouble(execution.arguments[index + 1])
@@ -114,7 +114,7 @@ enum GeoCommands {
         return nil
     }
 
-    /// Metres of the unit at an argument. Nil after the error was replied.
+    /// The length in metres of the unit at an argument. Returns nil after replying with an error.
     static func unit(_ execution: Execution, at index: Int) -> Double? {
         let word = execution.arguments[index]
         if word.equalsIgnoringCase("m") { return 1 }
@@ -125,16 +125,16 @@ enum GeoCommands {
         return nil
     }
 
-    // MARK: texts
+    // MARK: replies
 
-    /// Replies a distance with four decimals.
+    /// Replies with a distance with four decimals.
     static func replyDistance(_ distance: Double, _ reply: ReplyWriter) {
         let text = ByteBuffer(capacity: 64)
         appendFixed(distance, decimals: 4, to: text)
         reply.bulk(text.view)
     }
 
-    /// Replies longitude and latitude with 17 decimals, without zeros at the end.
+    /// Replies with longitude and latitude with 17 decimals, without zeros at the end.
     static func replyPosition(_ position: GeoHash.Position, _ reply: ReplyWriter) {
         let text = ByteBuffer(capacity: 64)
         reply.array(2)
@@ -151,7 +151,7 @@ enum GeoCommands {
         }
     }
 
-    // MARK: asking about members
+    // MARK: reading members
 
     private static func geopos(_ execution: Execution) {
         forEachScore(execution) { score, reply in
@@ -168,13 +168,13 @@ enum GeoCommands {
             let hash = GeoHash(GeoHash(score: score).position, latitudes: -90...90)
             let text = ByteBuffer(capacity: 16)
             for letter in 1...10 { text.append(byte: alphabet[Int(hash.bits >> UInt64(52 - 5 * letter) & 31)]) }
-            // There are bits for ten letters and two over.
+            // 52 bits fill only ten letters.
             text.append("0")
             reply.bulk(text.view)
         }
     }
 
-    /// Replies an array with what `body` replies for each member from argument 2 on.
+    /// Replies with an array that has one `body` reply for each member from argument 2 on.
     private static func forEachScore(_ execution: Execution, _ body: (Double?, ReplyWriter) -> Void) {
         let arguments = execution.arguments
         var value: SortedSetValue?

@@ -8,7 +8,7 @@ struct GeoHash: Equatable {
     var bits: UInt64
     var step: Int
 
-    /// Steps of a score.
+    /// The number of steps in a score.
     static let stepMax = 26
     static let longitudes = -180.0...180.0
     static let latitudes = -85.05112878...85.05112878
@@ -24,7 +24,7 @@ struct GeoHash: Equatable {
         var longitude: Double
         var latitude: Double
 
-        /// Whether the grid has it.
+        /// Whether the position lies within the grid.
         var isValid: Bool { GeoHash.longitudes.contains(longitude) && GeoHash.latitudes.contains(latitude) }
     }
 
@@ -43,7 +43,7 @@ struct GeoHash: Equatable {
         self.init(bits: GeoHash.spread(UInt32(latitude)) | GeoHash.spread(UInt32(longitude)) << 1, step: step)
     }
 
-    /// The cell that a score stands for. Any score does: what no GEOADD makes is read as Redis's processor would.
+    /// The cell that a score encodes. Any score is accepted: one that GEOADD can't produce is converted as Redis does on x86-64.
     init(score: Double) {
         self.init(bits: GeoHash.truncated(score), step: GeoHash.stepMax)
     }
@@ -51,19 +51,19 @@ struct GeoHash: Equatable {
     /// The score of a cell of the finest grid.
     var score: Double { Double(bits) }
 
-    /// The scores of all positions in the cell: from the first on, before the second.
+    /// The half-open range of the scores of all positions in the cell.
     var scores: (from: Double, to: Double) {
         let shift = UInt64(2 * (GeoHash.stepMax - step))
         return (Double(bits << shift), Double((bits &+ 1) << shift))
     }
 
-    /// The whole number of a double as x86-64 converts it, whatever it is.
+    /// Converts any double to an integer as x86-64 does.
     static func truncated(_ value: Double) -> UInt64 {
         if value < 0x1p63 { return value >= -0x1p63 ? UInt64(bitPattern: Int64(value)) : 1 << 63 }
         return value < 0x1p64 ? UInt64(value) : 0
     }
 
-    // MARK: where it is
+    // MARK: position
 
     /// The rectangle that the cell covers.
     var area: Area {
@@ -80,7 +80,7 @@ struct GeoHash: Equatable {
         let part = Double(bitPattern: UInt64(1023 - step) << 52)
         let low = range.lowerBound + Double(cell) * part * scale
         let high = range.lowerBound + Double(cell &+ 1) * part * scale
-        // Only a score that no position has goes beyond the last cell.
+        // Only a score that encodes no valid position lies beyond the last cell.
         return low <= high ? low...high : high...low
     }
 
@@ -97,8 +97,8 @@ struct GeoHash: Equatable {
         min(max(value, range.lowerBound), range.upperBound)
     }
 
-    /// The cell so many cells to the east and the north, around the world where it goes over an edge. The outermost position of all
-    /// has a cell of its own behind the last one, and keeps it in the direction that is not gone, as in Redis.
+    /// The cell at an offset to the east and north, wrapping around at the edges. As in Redis, the outermost position has its own
+    /// cell past the last one, and keeps it along an axis that does not move.
     func neighbour(east: Int, north: Int) -> GeoHash {
         let longitude = moved(GeoHash.gather(bits >> 1), by: east)
         let latitude = moved(GeoHash.gather(bits), by: north)

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// What the words of a search ask for.
+/// The parsed arguments of a geo search.
 struct GeoSearch {
     /// Which of the commands it is.
     enum Form { case radius, radiusByMember, search, searchAndStore }
@@ -10,15 +10,15 @@ struct GeoSearch {
     enum Order { case none, ascending, descending }
 
     let form: Form
-    /// The arguments of the source and of the first option.
+    /// The argument indexes of the source key and of the first option.
     let sourceAt: Int
     let optionsAt: Int
     let mayStore: Bool
 
-    /// Where to look; nil where the source is absent.
+    /// The search area; nil if the source key is absent.
     private(set) var shape: GeoShape?
     private(set) var order = Order.none
-    /// The most members that are wanted; 0: all.
+    /// The maximum number of members to return; 0 for all.
     private(set) var count = 0
     private(set) var takesAny = false
     private(set) var withDistance = false
@@ -42,7 +42,7 @@ struct GeoSearch {
 
     private var isSearch: Bool { form == .search || form == .searchAndStore }
 
-    /// Reads all words. False after the error was replied.
+    /// Parses all arguments. Returns false after replying with an error.
     mutating func parse(_ execution: Execution, _ source: SortedSetValue?) -> Bool {
         if !parseRadius(execution, source) { return false }
         if form == .searchAndStore { target = execution.arguments[1] }
@@ -57,7 +57,7 @@ struct GeoSearch {
         return true
     }
 
-    /// The words of GEORADIUS and GEORADIUSBYMEMBER that have their place.
+    /// Parses the positional arguments of GEORADIUS and GEORADIUSBYMEMBER.
     private mutating func parseRadius(_ execution: Execution, _ source: SortedSetValue?) -> Bool {
         switch form {
         case .search, .searchAndStore:
@@ -66,7 +66,7 @@ struct GeoSearch {
             center = GeoCommands.position(execution, at: 2)
             return center != nil && parseCircle(execution, at: 4)
         case .radiusByMember:
-            // Without a source Redis does not look at them.
+            // Redis does not check them if the source key is absent.
             guard let source else { return true }
             return findCenter(execution, at: 2, source) && parseCircle(execution, at: 3)
         }
@@ -115,7 +115,7 @@ struct GeoSearch {
         return true
     }
 
-    /// Reads the option at `index`; how many words it has, nil after the error was replied.
+    /// Parses the option at `index` and returns its number of arguments, or nil after replying with an error.
     private mutating func parseOption(_ execution: Execution, at index: Int, _ source: SortedSetValue?) -> Int? {
         let word = execution.arguments[index]
         let left = execution.arguments.count - index - 1
@@ -172,8 +172,8 @@ struct GeoSearch {
         return true
     }
 
-    /// Reads FROMMEMBER, FROMLONLAT, BYRADIUS and BYBOX: how many words there are, 0 after an error was replied, nil where it is none
-    /// of them or does not fit what was before.
+    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX and returns its number of arguments. Returns 0 after replying with an
+    /// error, and nil for another option or one that conflicts with an earlier one.
     private mutating func parsePlace(_ execution: Execution, at index: Int, left: Int, _ source: SortedSetValue?) -> Int? {
         let word = execution.arguments[index]
         var hasBox = false
@@ -197,7 +197,7 @@ struct GeoSearch {
         return nil
     }
 
-    /// Checks that all words fit together. False after the error was replied.
+    /// Checks that the options are compatible. Returns false after replying with an error.
     private func isConsistent(_ execution: Execution) -> Bool {
         if target != nil, withDistance || withHash || withPosition {
             let option = form == .searchAndStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"

@@ -1,11 +1,11 @@
 import Base
 
-/// The circle or rectangle around a position that a search looks in.
+/// The circle or rectangle that a search covers.
 ///
-/// Every figure is a double computed in the order in which Redis computes it (geohash_helper.c), on `Trigonometry`: the stored distances of
-/// STOREDIST are part of the replicated state.
+/// Every value is computed with `Trigonometry`, in the same order as in Redis (geohash_helper.c), because the distances that
+/// STOREDIST stores are replicated state.
 struct GeoShape {
-    /// What it is, in the unit that was asked for.
+    /// The shape and its size, in the requested unit.
     enum Kind {
         case circle(radius: Double)
         case box(width: Double, height: Double)
@@ -17,7 +17,7 @@ struct GeoShape {
     let unit: Double
     /// The cosine of the centre's latitude.
     private let centerCosine: Double
-    /// Of a circle: what `isFar` compares with, and the least product of the cosines of two latitudes in it.
+    /// For a circle: the threshold of `isFar`, and the smallest product of the cosines of two latitudes inside it.
     private let farSquare: Double
     private let cosines: Double
 
@@ -39,12 +39,12 @@ struct GeoShape {
         cosines = centerCosine * max(0, centerCosine - radius / GeoShape.earthRadius)
     }
 
-    /// A distance with a margin that is more than any rounding.
+    /// A distance plus a margin larger than any rounding error.
     private static func withMargin(_ distance: Double) -> Double { distance * 1.000001 + 1 }
 
     // MARK: distances, in metres
 
-    /// The length of a way along a meridian.
+    /// The distance along a meridian.
     private static func latitudeDistance(_ a: Double, _ b: Double) -> Double {
         earthRadius * (b * radiansPerDegree - a * radiansPerDegree).magnitude
     }
@@ -63,23 +63,23 @@ struct GeoShape {
         return 2 * earthRadius * Trigonometry.arcsine(haversine.squareRoot())
     }
 
-    /// Whether a position, which is not too far north or south of the circle's centre, is certainly outside: whether less than its haversine
-    /// (x - x^3/6 for sin x, the least cosine for its own) is more than that of the radius.
+    /// A quick test that a position is certainly outside the circle, given that it is not too far north or south. It compares a
+    /// lower bound of the position's haversine (x - x^3/6 for sin x, and the smallest cosine) with the haversine of the radius.
     private func isFar(_ position: GeoHash.Position) -> Bool {
         let beside = (position.longitude - center.longitude).magnitude * (GeoShape.radiansPerDegree / 2)
-        // Farther around the world it comes nearer again.
+        // Beyond this, the position gets closer again from the other side.
         if beside > Double.pi / 2 { return false }
         let along = (position.latitude - center.latitude).magnitude * (GeoShape.radiansPerDegree / 2)
         let (v, u) = (beside - beside * beside * beside / 6, along - along * along * along / 6)
         return u * u + cosines * v * v > farSquare
     }
 
-    /// The distance of a position from the centre; nil where it lies outside.
+    /// The distance of a position from the centre; nil if it lies outside.
     func distance(to position: GeoHash.Position) -> Double? {
         let alongMeridian = GeoShape.latitudeDistance(position.latitude, center.latitude)
         switch kind {
         case .circle(let radius):
-            // Most of what is too far away is too far north or south, or east or west.
+            // Most positions outside the circle fail one of these cheap tests.
             if alongMeridian > GeoShape.withMargin(radius * unit) || isFar(position) { return nil }
             let distance = GeoShape.distance(center, position, cosine: centerCosine)
             return distance > radius * unit ? nil : distance
@@ -91,7 +91,7 @@ struct GeoShape {
         }
     }
 
-    // MARK: which cells to look in
+    // MARK: cells to search
 
     /// Half of the shape's height and width in metres, and the distance of its farthest point.
     private var reach: (height: Double, width: Double, radius: Double) {
@@ -172,7 +172,7 @@ struct GeoShape {
             hash = GeoHash(center, step: step)
         }
         let area = hash.area
-        // Sides that the middle cell covers itself.
+        // Sides on which the middle cell already covers the shape.
         let (noSouth, noNorth) = (area.latitudes.lowerBound < bounds.south, area.latitudes.upperBound > bounds.north)
         let (noWest, noEast) = (area.longitudes.lowerBound < bounds.west, area.longitudes.upperBound > bounds.east)
         var cells = Cells(hash)

@@ -5,11 +5,11 @@ import Base
 /// Angles and results are doubles; between them stand 64-bit fractions. Their error stays below 2^-61 of the result, so nearly every
 /// result is the correctly rounded one, and none is off by more than 0.51 units in the last place.
 enum Trigonometry {
-    /// Half of pi, as what a double holds of it and what is left.
+    /// Half of pi, as a double and the remainder.
     static let halfPi = 0x1.921FB54442D18p+0
     static let halfPiRest = 0x1.1A62633145C07p-54
 
-    /// Below this a sine and an arcsine are their argument: the next term is less than half a unit in the last place.
+    /// Below this, sine and arcsine equal their argument: the next term is less than half a unit in the last place.
     private static let tiny = 0x1p-27
     /// Angles from here on count as 0. (A search asks for no such angle; an exact answer needs more digits of pi.)
     private static let angleMax = 1024.0
@@ -78,7 +78,7 @@ enum Trigonometry {
 
     /// `value * 2^exponent`, rounded to nearest.
     private static func double(_ value: UInt128, exponent: Int) -> Double {
-        // 64 bits hold more than enough to round by, with a last one that stands for all behind it.
+        // 64 bits are enough for rounding, with the last as a sticky bit for all lower ones.
         let zeros = value.leadingZeroBitCount
         if zeros == 128 { return 0 }
         let normal = value << UInt128(zeros)
@@ -95,7 +95,7 @@ enum Trigonometry {
 
     // MARK: angles
 
-    /// An angle as a number of quarters of the circle and what is left, which may be negative.
+    /// An angle as a number of quarter circles and a remainder, which may be negative.
     private struct Reduced {
         var quarters: Int
         var rest: Fraction
@@ -134,7 +134,7 @@ enum Trigonometry {
         if !(size < angleMax) { return size.isFinite ? 0 : .nan }
         let reduced = Reduced(size)
         let value = reduced.quarters & 1 == 0 ? sine(reduced.rest) : cosine(reduced.rest)
-        // An even number of quarters leaves the rest's sign.
+        // An even number of quarters keeps the remainder's sign.
         let isNegative = (reduced.quarters & 2 != 0) != (reduced.quarters & 1 == 0 && reduced.isNegative)
         return isNegative != (angle < 0) ? -value : value
     }

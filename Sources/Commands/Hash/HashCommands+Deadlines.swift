@@ -2,7 +2,8 @@ import Base
 import Database
 import RESP
 
-// Deadlines of single fields (Redis 7.4). They are absolute, in milliseconds since 1970, reckoned from the entry's time.
+// Expiry of hash fields (Redis 7.4). Expiry times are absolute, in milliseconds since 1970; a TTL counts from the log entry's
+// time.
 extension HashCommands {
     static let deadlineDefinitions: [CommandDefinition] = [
         setter(
@@ -60,7 +61,7 @@ extension HashCommands {
     private static func hexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: true) }
     private static func hpexpireat(_ execution: Execution) { setDeadlines(execution, isRelative: false, isSeconds: false) }
 
-    /// When a deadline is set at all.
+    /// The options NX, XX, GT and LT.
     private enum Condition {
         case always, ifNone, ifAny, ifLater, ifEarlier
 
@@ -83,14 +84,14 @@ extension HashCommands {
             case .always: true
             case .ifNone: current == nil
             case .ifAny: current != nil
-            // A field without a deadline lives for ever: nothing is later.
+            // A field without an expiry time counts as having an infinite one.
             case .ifLater: current.map { deadline > $0 } ?? false
             case .ifEarlier: current.map { deadline < $0 } ?? true
             }
         }
     }
 
-    /// What is replied for one field.
+    /// The reply for one field.
     private enum FieldReply {
         static let noField = -2
         static let noDeadline = -1
@@ -156,14 +157,14 @@ extension HashCommands {
         execution.notify(.hash, "hpersist", arguments[1])
     }
 
-    // MARK: asking
+    // MARK: reading
 
     private static func httl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1000) }
     private static func hpttl(_ execution: Execution) { replyDeadlines(execution, isRelative: true, unit: 1) }
     private static func hexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1000) }
     private static func hpexpiretime(_ execution: Execution) { replyDeadlines(execution, isRelative: false, unit: 1) }
 
-    /// What is left is reckoned by the reader's time where that is later than the log's. A field that is there has something left.
+    /// The TTL counts from the reader's time if that is later than the log's. A field that exists always has a positive TTL.
     private static func replyDeadlines(_ execution: Execution, isRelative: Bool, unit: Int64) {
         let arguments = execution.arguments
         let found = hash(execution)
@@ -183,7 +184,7 @@ extension HashCommands {
         }
     }
 
-    // MARK: words
+    // MARK: parsing
 
     private static let fieldCountError: StaticString = "ERR Number of fields must be a positive integer"
 
@@ -192,7 +193,7 @@ extension HashCommands {
         return execution.isRead ? execution.read(HashValue.self, at: key) : execution.write(HashValue.self, at: key)
     }
 
-    /// The deadline that argument 2 asks for. Nil after the error was replied.
+    /// The expiry time that argument 2 specifies. Returns nil after replying with an error.
     private static func deadline(_ execution: Execution, isRelative: Bool, isSeconds: Bool) -> Int64? {
         guard let number = parseInteger(execution.arguments[2]) else {
             execution.notInteger()
@@ -211,7 +212,7 @@ extension HashCommands {
         return number * unit + base
     }
 
-    /// The arguments of the fields, where FIELDS and their number stand at `index`. Nil after the error was replied.
+    /// The argument indexes of the fields, given `FIELDS numfields` at `index`. Returns nil after replying with an error.
     private static func fields(_ execution: Execution, at index: Int, _ countError: StaticString) -> Range<Int>? {
         let arguments = execution.arguments
         if !arguments[index].equalsIgnoringCase("fields") {

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Counting in fields, random fields, scanning.
+// Incrementing fields, random fields, and scanning.
 extension HashCommands {
     static let moreDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -96,7 +96,7 @@ enum HashCommands {
         if setFields(execution) != nil { execution.reply.ok() }
     }
 
-    /// Sets the pairs from argument 2 on; how many fields are new, nil after an error was replied.
+    /// Sets the pairs from argument 2 on. Returns the number of new fields, or nil after replying with an error.
     private static func setFields(_ execution: Execution) -> Int? {
         let arguments = execution.arguments
         if arguments.count % 2 == 1 {
@@ -130,7 +130,7 @@ enum HashCommands {
         return created
     }
 
-    /// Puts a hash that was changed back, or in where it is new.
+    /// Stores a new hash, or records the change of an existing one.
     @inline(__always)
     static func store(_ hash: HashValue, isNew: Bool, at key: ByteView, _ execution: Execution) {
         if isNew { execution.setCollection(key, hash) } else { execution.changed(hash, at: key) }

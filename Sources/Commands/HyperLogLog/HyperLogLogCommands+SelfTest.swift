@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// PFSELFTEST: values of its own, none of the database's. Redis's takes seconds; this one is short enough for a server that works.
+// PFSELFTEST. It uses its own values, not the database. Redis's test takes seconds; this one is short enough for a live server.
 extension HyperLogLogCommands {
     static let selfTestDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -15,7 +15,8 @@ extension HyperLogLogCommands {
 
     private static let registerRounds = 4
     private static let elementsMax = 100_000
-    /// Standard errors that an estimate may be off: one of millions is further away, and the elements are always the same.
+    /// The allowed deviation in standard errors. Only one estimate in millions is further off, and the elements are always the
+    /// same.
     private static let standardErrorsMax = 5.0
 
     private static func pfselftest(_ execution: Execution) {
@@ -26,7 +27,7 @@ extension HyperLogLogCommands {
         execution.reply.ok()
     }
 
-    /// Writes random values over all registers and reads each again, alone and all in turn.
+    /// Writes random values to all registers and reads them back, singly and in sequence.
     private static func wrongRegister(_ random: inout RandomGenerator) -> String? {
         var bytes = [UInt8](repeating: 0, count: HyperLogLog.denseBytes)
         for _ in 0..<registerRounds {
@@ -48,7 +49,7 @@ extension HyperLogLogCommands {
         return nil
     }
 
-    /// Adds elements to a value that begins small and to one that is large from the start, and looks at both estimates on the way.
+    /// Adds elements to a sparse and a dense value, and checks both estimates along the way.
     private static func wrongEstimate() -> String? {
         var growing = HyperLogLog.empty()
         var large = HyperLogLog.empty()

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Counting distinct elements by estimate. The form of the values is in HyperLogLog.
+// Cardinality estimation. `HyperLogLog` describes the encoding.
 enum HyperLogLogCommands {
     static let definitions: [CommandDefinition] = .sorted(basicDefinitions, selfTestDefinitions)
 
@@ -35,11 +35,11 @@ enum HyperLogLogCommands {
             body: .write(pfmerge, reply: .short, work: .registers)),
     ]
 
-    /// What a key that should hold a HyperLogLog holds.
+    /// The result of looking up a HyperLogLog key.
     private enum Found {
         case entry(StoredKey)
         case absent
-        /// The error is already replied.
+        /// The error has been replied.
         case invalid
     }
 
@@ -94,8 +94,8 @@ enum HyperLogLogCommands {
         }
     }
 
-    /// The first argument from 2 on that changes a sparse form, or the number of arguments, and where the search for its register can
-    /// begin; nil where the bytes are damaged.
+    /// The first argument from 2 on that changes a sparse value (or the number of arguments), and where the search for its
+    /// register can start. Nil if the value is corrupt.
     private static func firstChange(_ execution: Execution, _ bytes: ByteView) -> (index: Int, start: SparsePlace)? {
         let arguments = execution.arguments
         for index in 2..<max(2, arguments.count) {
@@ -124,7 +124,7 @@ enum HyperLogLogCommands {
         return result
     }
 
-    /// Adds elements to the dense form, which can't fail and is changed where it stands.
+    /// Adds elements to a dense value in place. This can't fail.
     private static func addInPlace(_ execution: Execution, _ entry: StoredKey) {
         let (arguments, bytes) = (execution.arguments, entry.bytes)
         var target: UnsafeMutableRawBufferPointer?
@@ -164,7 +164,7 @@ enum HyperLogLogCommands {
         guard case .entry(let entry) = found(execution) else { return }
         let bytes = entry.bytes
         if let count = HyperLogLog.cachedCount(bytes) { return execution.reply.integer(Int64(bitPattern: count)) }
-        // Redis writes the count into the value. A read changes nothing here, so this node remembers it by the value's version.
+        // Redis caches the count in the value. Here a read must change nothing, so this node caches it by the value's version.
         let version = entry.version
         if let count = execution.hyperLogLogCounts[version] { return execution.reply.integer(Int64(bitPattern: count)) }
         guard let count = HyperLogLog.count(bytes) else { return replyDamaged(execution) }
@@ -216,7 +216,7 @@ enum HyperLogLogCommands {
         }
     }
 
-    // MARK: looking inside
+    // MARK: PFDEBUG
 
     private static func pfdebug(_ execution: Execution) {
         let word = execution.arguments[1]

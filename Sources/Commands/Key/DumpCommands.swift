@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// DUMP and RESTORE: values in Redis's own format, to and from other servers.
+// DUMP and RESTORE: values in Redis's serialization format.
 enum DumpCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
@@ -39,7 +39,7 @@ enum DumpCommands {
         execution.reply.bulk(payload.view)
     }
 
-    /// The words behind the payload.
+    /// The options of RESTORE.
     private struct RestoreOptions {
         var replaces = false
         var isAbsolute = false
@@ -102,7 +102,7 @@ enum DumpCommands {
         }
         let unfoldedMax: Int = min(RDBFormat.expandedBytesMax, execution.growthBytesMax)
         let reader = RDBReader(body, expandedBytesMax: unfoldedMax)
-        // The reader owns the bytes of a string that had to be unfolded.
+        // The reader owns the bytes of a decompressed string.
         withExtendedLifetime(reader) {
             do throws(RDBError) {
                 let value = try DumpPayload.value(
@@ -119,7 +119,7 @@ enum DumpCommands {
         }
     }
 
-    /// Sets the restored value. One whose deadline has passed is not there, and the old one is gone all the same.
+    /// Stores the restored value. If its expiry time has passed, it is not stored, but the old value is still deleted.
     private static func put(
         _ value: RDBValue, at key: ByteView, deadline: Int64?, _ options: RestoreOptions, _ execution: Execution
     ) {

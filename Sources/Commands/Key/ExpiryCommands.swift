@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Deadlines. They are absolute, in milliseconds since 1970, reckoned from the entry's time.
+// Key expiry. Expiry times are absolute, in milliseconds since 1970; a TTL counts from the log entry's time.
 enum ExpiryCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
@@ -62,7 +62,7 @@ enum ExpiryCommands {
 
     private static func pexpireat(_ execution: Execution) { setDeadline(execution, isRelative: false, isSeconds: false) }
 
-    /// The conditions under which a deadline is set.
+    /// The options NX, XX, GT and LT.
     private struct Conditions {
         var ifNone = false
         var ifAny = false
@@ -131,7 +131,7 @@ enum ExpiryCommands {
     private static func allows(_ conditions: Conditions, _ current: Int64?, _ deadline: Int64) -> Bool {
         if conditions.ifNone, current != nil { return false }
         if conditions.ifAny, current == nil { return false }
-        // A key without a deadline lives for ever: nothing is later.
+        // A key without an expiry time counts as having an infinite one.
         if conditions.ifLater { return current.map { deadline > $0 } ?? false }
         if conditions.ifEarlier { return current.map { deadline < $0 } ?? true }
         return true
@@ -145,7 +145,7 @@ enum ExpiryCommands {
         execution.reply.integer(1)
     }
 
-    // MARK: asking
+    // MARK: reading
 
     private static func ttl(_ execution: Execution) { replyRemaining(execution, unit: 1000) }
 
@@ -155,7 +155,7 @@ enum ExpiryCommands {
 
     private static func pexpiretime(_ execution: Execution) { replyDeadline(execution, unit: 1) }
 
-    /// What is left, by the reader's time where that is later than the log's. A key that is there has something left.
+    /// The TTL counts from the reader's time if that is later than the log's. A key that exists always has a positive TTL.
     private static func replyRemaining(_ execution: Execution, unit: Int64) {
         guard let entry = execution.lookupUntouched(execution.arguments[1]) else { return execution.reply.integer(-2) }
         guard let deadline = entry.deadline else { return execution.reply.integer(-1) }
@@ -170,7 +170,7 @@ enum ExpiryCommands {
     }
 
     private static func rounded(_ milliseconds: Int64, _ unit: Int64) -> Int64 {
-        // Without a sign: the largest deadline has no room for half a unit more.
+        // Unsigned, because adding half a unit to the largest expiry time would overflow.
         Int64((UInt64(max(0, milliseconds)) + UInt64(unit / 2)) / UInt64(unit))
     }
 }

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// OBJECT: how values are kept. None of it counts as use of the key.
+// OBJECT. None of its subcommands counts as an access to the key.
 extension KeyCommands {
     static let objectDefinitions: [CommandDefinition] = [
         CommandDefinition(

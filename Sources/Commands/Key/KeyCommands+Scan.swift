@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// KEYS and SCAN. Both go in order of the hash, which every node shares.
+// KEYS and SCAN. Both iterate in hash order, which is the same on every node.
 extension KeyCommands {
     static let scanDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -33,7 +33,7 @@ extension KeyCommands {
         execution.reply.end(list, count: count)
     }
 
-    /// The words behind a cursor.
+    /// The options of SCAN.
     private struct ScanOptions {
         var count = 10
         var pattern: ByteView?
@@ -62,7 +62,7 @@ extension KeyCommands {
         reply.preformatted(keys.view)
     }
 
-    /// A cursor, read as C's `strtoul` does: a sign is allowed, and nothing is 0.
+    /// Parses a cursor as C's `strtoul` does: a sign is allowed, and an empty string is 0.
     static func parseCursor(_ text: ByteView) -> UInt64? {
         let isNegative = !text.isEmpty && text[0] == UInt8(ascii: "-")
         let hasSign = isNegative || !text.isEmpty && text[0] == UInt8(ascii: "+")

@@ -107,7 +107,7 @@ enum KeyCommands {
         execution.reply.bulk(entry.key)
     }
 
-    // MARK: other names, other databases
+    // MARK: renaming, moving and copying
 
     private static func rename(_ execution: Execution) {
         let source = execution.arguments[1]

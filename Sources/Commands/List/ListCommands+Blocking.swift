@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Pops and moves that wait where there is nothing to take.
+// Blocking pops and moves.
 extension ListCommands {
     static let blockingDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -91,7 +91,7 @@ extension ListCommands {
         case .wrongType: return
         case .absent:
             return execution.awaitData(Execution.Wish(type: .list, keys: 1..<2, timeout: timeout)) { $0.null() }
-        // Nothing is handed over: what was moved is in the other list, where its client finds it.
+        // No pending delivery is needed: the element is in the destination list, where the client finds it.
         case .value: move(execution, from: from, to: to)
         }
     }

@@ -73,7 +73,7 @@ extension ListCommands {
         execution.reply.ok()
         execution.notify(.list, "ltrim", key)
         if range.count == list.count {
-            // Whoever watches the key has lost all the same, as in Redis.
+            // This still breaks watches on the key, as in Redis.
             if execution.clusterVersion >= .second { execution.noteChange(key) }
             return
         }
@@ -91,7 +91,7 @@ extension ListCommands {
         let isThere = execution.change(ListValue.self, at: arguments[1]) { list in
             let removed: Int
             if most == 1 {
-                // Where one element is wanted there is no list of places to make.
+                // Removing one element needs no list of indexes.
                 let place = place(of: element, in: list, backwards: wanted < 0)
                 execution.scriptMeter.passed(elements: place.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
                 if let place { list.remove(from: place, limits: limits) }
@@ -100,7 +100,7 @@ extension ListCommands {
                 let places = places(of: element, in: list, backwards: wanted < 0, most: most)
                 let last = places.count == most ? places.last : nil
                 execution.scriptMeter.passed(elements: last.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
-                // From the back, so that what is still to go stays where it is.
+                // Remove from the back, so that the remaining indexes stay valid.
                 let descending = wanted < 0 ? places : places.reversed()
                 for place in descending { list.remove(from: place, limits: limits) }
                 removed = places.count

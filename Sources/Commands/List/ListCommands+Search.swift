@@ -3,7 +3,7 @@ import Database
 import RESP
 import Scripting
 
-// LPOS: where elements are.
+// LPOS.
 extension ListCommands {
     static let searchDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -15,12 +15,12 @@ extension ListCommands {
     ]
 
     private struct Search {
-        /// The first match that counts, from 1.
+        /// The number of matches to skip.
         var skip = 0
         var isBackwards = false
         /// nil: one match, not in an array. 0: all.
         var count: Int?
-        /// Elements to look at; 0: all.
+        /// The maximum number of elements to compare; 0 for all.
         var looks = 0
     }
 
@@ -52,13 +52,13 @@ extension ListCommands {
         if matches.count == 0 { reply.null() }
     }
 
-    /// A search on its way through a list.
+    /// The progress of a search through a list.
     private struct Matches {
         private let element: PackedElement
         private let most: Int
         private var skip: Int
         private var looks: Int
-        /// Matches that count, so far.
+        /// The matches so far, without the skipped ones.
         private(set) var count = 0
 
         init(_ element: PackedElement, _ search: Search) {
@@ -68,10 +68,10 @@ extension ListCommands {
             looks = search.looks == 0 ? Int.max : search.looks
         }
 
-        /// Whether nothing further is looked for.
+        /// Whether the search is over.
         @inline(__always) var isDone: Bool { count >= most || looks <= 0 }
 
-        /// Whether the next element is a match that counts.
+        /// Whether the next element is a match to report.
         @inline(__always)
         mutating func look(_ here: PackedElement) -> Bool {
             looks -= 1

@@ -119,19 +119,19 @@ enum ListCommands {
         execution.notify(.list, end == .head ? "lpush" : "rpush", key)
     }
 
-    /// Before the list is put back: it may be empty, and then the key is deleted.
+    /// Call before storing the list: if it is empty, storing deletes the key.
     @inline(__always)
     static func notifyPop(_ end: ListValue.End, _ key: ByteView, _ execution: Execution) {
         execution.notify(.list, end == .head ? "lpop" : "rpop", key)
     }
 
-    /// Puts a list that was changed back, or in where it is new.
+    /// Stores a new list, or records the change of an existing one.
     @inline(__always)
     static func store(_ list: ListValue, isNew: Bool, at key: ByteView, _ execution: Execution) {
         if isNew { execution.setCollection(key, list) } else { execution.changed(list, at: key) }
     }
 
-    /// Ends a removal: a list that has become short changes its form, an empty one goes.
+    /// Ends a removal: a list that has become short changes its encoding, and an empty one is deleted.
     @inline(__always)
     static func removed(_ list: ListValue, at key: ByteView, _ execution: Execution) {
         list.shrink(limits: execution.limits)
@@ -166,7 +166,7 @@ enum ListCommands {
         popAndReply(list, min(wanted, list.count), end, at: key, execution)
     }
 
-    /// Removes `count` elements from an end and replies them in the order in which they go.
+    /// Removes `count` elements from one end and replies with them in the order of removal.
     static func popAndReply(_ list: ListValue, _ count: Int, _ end: ListValue.End, at key: ByteView, _ execution: Execution) {
         let reply = execution.reply
         reply.array(count)
@@ -194,13 +194,13 @@ enum ListCommands {
         }
     }
 
-    /// What LMPOP and BLMPOP ask for: of the first of some keys that holds a list, so many elements from an end.
+    /// The arguments of LMPOP and BLMPOP: pop some elements from the first key that holds a list.
     struct PopRequest {
         let keys: Range<Int>
         let end: ListValue.End
         var count = 1
 
-        /// Reads the words from the number of keys on. Nil after the error was replied.
+        /// Parses the arguments from `numkeys` on. Returns nil after replying with an error.
         init?(_ execution: Execution, at first: Int) {
             let arguments = execution.arguments
             let error: StaticString = "ERR numkeys should be greater than 0"
@@ -221,7 +221,7 @@ enum ListCommands {
         if !pop(request, execution) { execution.reply.nullArray() }
     }
 
-    /// Carries out LMPOP. False where no key holds a list: nothing is replied.
+    /// Executes LMPOP. Returns false, without a reply, if no key holds a list.
     static func pop(_ request: PopRequest, _ execution: Execution) -> Bool {
         for index in request.keys {
             let key = execution.arguments[index]
@@ -258,7 +258,7 @@ enum ListCommands {
         execution.reply.bulk(list.element(at: place))
     }
 
-    /// The indexes that a range with ends counted from either end has in `count` elements; empty where there are none.
+    /// Resolves a range whose indexes may be negative, for a list of `count` elements. The result may be empty.
     static func range(_ first: Int, _ last: Int, count: Int) -> Range<Int> {
         let start = max(0, first < 0 ? first + count : first)
         let end = min(count, (last < 0 ? last + count : min(last, count - 1)) + 1)
@@ -274,7 +274,7 @@ enum ListCommands {
         replyElements(list, from: range.lowerBound, count: range.count, execution.reply)
     }
 
-    /// The end that a word names.
+    /// Parses LEFT or RIGHT.
     static func end(_ word: ByteView) -> ListValue.End? {
         word.equalsIgnoringCase("left") ? .head : word.equalsIgnoringCase("right") ? .tail : nil
     }

@@ -121,7 +121,7 @@ enum PubSubCommands {
         execution.send(missed, to: client)
     }
 
-    /// KV.SUBSCRIBE channel [FROM offset]: also says which offset the first message has that comes.
+    /// KV.SUBSCRIBE channel [FROM offset]. The reply includes the offset of the first message to come.
     private static func subscribeFrom(_ execution: Execution) {
         let (client, arguments) = (execution.item.client, execution.arguments)
         if arguments.count != 2 && (arguments.count != 4 || !arguments[2].equalsIgnoringCase("from")) {
@@ -142,7 +142,7 @@ enum PubSubCommands {
             place = found
         }
         if refuses(execution, .channel, 1..<2) { return }
-        // What the client says goes before what is remembered of its name.
+        // An explicit offset takes precedence over the position stored for the client's name.
         if execution.listen(.channel, name, client) { _ = execution.takeUp(.channel, name, client) }
         let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: client))
         reply.push(4)
@@ -153,7 +153,7 @@ enum PubSubCommands {
         if let missed = place.missed { execution.send([missed], to: client) }
     }
 
-    /// Replies an error where the limits don't allow to listen to these arguments, too.
+    /// Replies with an error if subscribing to these arguments would exceed a limit.
     private static func refuses(_ execution: Execution, _ kind: TopicKind, _ names: Range<Int>) -> Bool {
         let (client, arguments) = (execution.item.client, execution.arguments)
         for index in names where arguments[index].count > Execution.topicBytesMax {
@@ -204,7 +204,7 @@ enum PubSubCommands {
         }
     }
 
-    /// Says what the client listens to now: shard channels are counted by themselves.
+    /// Replies with the client's subscription count. Shard channels are counted separately.
     private static func confirm(_ execution: Execution, _ word: StaticString, _ name: ByteView?, _ kind: TopicKind) {
         let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: execution.item.client))
         reply.push(3)

@@ -99,7 +99,7 @@ extension ServerCommands {
         }
     }
 
-    /// 40 hexadecimal digits, as many as Redis has; all zero for nothing.
+    /// Replies with 40 hexadecimal digits, as Redis does; all zero for no data.
     private static func replyDigest(_ execution: Execution, _ digest: Digest) {
         let text = ByteBuffer(capacity: 64)
         for word in [digest.high, digest.low, digest.high ^ digest.low] {
@@ -112,7 +112,7 @@ extension ServerCommands {
         execution.reply.simple(text.view)
     }
 
-    /// A value of each type that the protocol has. Scripts may call it, too.
+    /// Replies with a value of the requested RESP type. Scripts may call it too.
     private static func debugProtocol(_ execution: Execution) {
         let reply = execution.reply
         switch execution.arguments[2].text.lowercased() {

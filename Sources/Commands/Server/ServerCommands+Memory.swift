@@ -36,8 +36,8 @@ extension ServerCommands {
             ])
     ]
 
-    /// MEMORY USAGE key [SAMPLES count]: bytes of the entry and its value. They are known without sampling; the count is
-    /// checked and changes nothing.
+    /// MEMORY USAGE key [SAMPLES count]: the size of the entry and its value. No sampling is needed, so the count is validated
+    /// and ignored.
     private static func memoryUsage(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 {

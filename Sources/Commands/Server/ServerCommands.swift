@@ -51,7 +51,7 @@ enum ServerCommands {
         execution.reply.ok()
     }
 
-    /// ASYNC and SYNC are the same here: the keys are gone at once, their memory in steps.
+    /// ASYNC and SYNC behave alike: the keys disappear at once, and their memory is freed incrementally.
     private static func flushModeIsValid(_ execution: Execution) -> Bool {
         let arguments = execution.arguments
         if arguments.count == 1 { return true }

@@ -52,8 +52,8 @@ extension SetCommands {
             body: .write(sunionstore, reply: .short, work: .allKeys)),
     ]
 
-    /// What the sets of the keys at the arguments in `range` hold, nil for absent keys; valid until the next change. Nil after a wrong
-    /// type was replied.
+    /// The contents of the sets at the arguments in `range`, with nil for an absent key; valid until the next change. Returns nil
+    /// after replying WRONGTYPE.
     private static func sets(_ execution: Execution, _ range: Range<Int>) -> [SetContent?]? {
         var sets: [SetContent?] = []
         sets.reserveCapacity(range.count)
@@ -72,7 +72,7 @@ extension SetCommands {
         return sets
     }
 
-    /// Stores a result at argument 1, or deletes that key where nothing is in it; replies the count.
+    /// Stores a result at argument 1, or deletes that key if the result is empty. Replies with the count.
     private static func store(_ result: SetValue, _ event: StaticString, _ execution: Execution) {
         if result.count == 0 {
             execution.delete(execution.arguments[1])
@@ -83,21 +83,21 @@ extension SetCommands {
         execution.reply.integer(result.count)
     }
 
-    /// An upper bound for a result made of these sets. It is checked before the result is built, which takes the memory.
+    /// An upper bound for the size of a result made of these sets. It is checked before the result is allocated.
     private static func estimatedBytes(_ sets: ArraySlice<SetContent?>) -> Int {
         sets.reduce(0) { $0 + ($1?.estimatedBytes ?? 0) }
     }
 
     // MARK: intersection
 
-    /// Calls `body` with the members that all sets have, in the order of the smallest set, until it answers false.
+    /// Calls `body` with the members of the intersection, in the order of the smallest set, until it returns false.
     @inline(__always)
     private static func forEachCommon(_ sets: [SetContent], seed: UInt64, _ body: (PackedElement) -> Bool) {
         guard let first = sets.first else { return }
         var others: [SetContent] = []
         others.reserveCapacity(sets.count)
         for other in sets where !other.isSame(first) { others.append(other) }
-        // Not by a slice or an iterator, which would count references for every member.
+        // A slice or an iterator would count references for every member.
         others.withUnsafeBufferPointer { others in
             first.forEach { member in
                 for index in 0..<others.count where !others[index].contains(member, seed: seed) { return true }
@@ -106,7 +106,7 @@ extension SetCommands {
         }
     }
 
-    /// Present sets from the smallest to the largest, those of equal size as they came; nil where one is absent.
+    /// The sets in stable order of size, smallest first; nil if one is absent.
     private static func bySize(_ sets: [SetContent?]) -> [SetContent]? {
         var ordered: [SetContent] = []
         ordered.reserveCapacity(sets.count)
@@ -177,7 +177,7 @@ extension SetCommands {
             return store(SetValue(.intset), "sinterstore", execution)
         }
         if !execution.reserve(first.estimatedBytes) { return }
-        // As Redis: integers stay integers; everything else begins packed and is looked at again at the end.
+        // As in Redis: an intset stays an intset; any other result starts as a listpack and is checked again at the end.
         let result = SetValue(first.encoding == .intset ? .intset : .listpack)
         forEachCommon(ordered, seed: seed) { member in
             _ = result.add(member, seed: seed, limits: limits)
@@ -215,7 +215,8 @@ extension SetCommands {
 
     // MARK: difference
 
-    /// The first set and the present others of a difference, the largest first, as most is found there; nil where nothing is left of it.
+    /// The first set of a difference and the existing others, largest first because that removes the most. Nil if the result is
+    /// known to be empty.
     private static func minuend(_ sets: [SetContent?]) -> (first: SetContent, others: [SetContent])? {
         guard let present = sets.first, let first = present else { return nil }
         var others: [SetContent] = []
@@ -232,8 +233,8 @@ extension SetCommands {
         return (first, others)
     }
 
-    /// Whether to ask the others for each member of the first set, and not to remove theirs from a copy of it, which is less where
-    /// the first set is large and the others are small.
+    /// Whether to look up each member of the first set in the others. The alternative, removing their members from a copy, is
+    /// cheaper if the first set is large and the others are small.
     private static func asksOthers(_ first: SetContent, _ others: [SetContent]) -> Bool {
         var removing = first.count
         for other in others { removing += other.count }

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Single sets.
+// Commands on single sets, and SMOVE.
 enum SetCommands {
     static let definitions: [CommandDefinition] = .sorted(basicDefinitions, algebraDefinitions)
 
@@ -91,7 +91,7 @@ enum SetCommands {
         execution.reply.integer(added)
     }
 
-    /// Adds the arguments from 2 on; how many were not there.
+    /// Adds the arguments from 2 on and returns the number of new members.
     @inline(__always)
     private static func add(_ arguments: Arguments.Views, to set: SetValue, seed: UInt64, limits: CollectionLimits) -> Int {
         var added = 0
@@ -184,7 +184,7 @@ enum SetCommands {
         replyAll(set, execution.reply)
     }
 
-    /// Replies all members as a set.
+    /// Replies with all members as a set.
     static func replyAll(_ set: SetValue, _ reply: ReplyWriter) {
         withExtendedLifetime(set) { replyAll(set.content, reply) }
     }
@@ -247,7 +247,7 @@ enum SetCommands {
             return
         }
         reply.set(wanted)
-        // From the highest rank down, so that the ranks still to go stay what they are.
+        // Remove from the highest rank down, so that the remaining ranks stay valid.
         let ranks = execution.distinctRanks(wanted, below: set.count).sorted(by: >)
         for rank in ranks {
             reply.bulk(set.member(at: rank))

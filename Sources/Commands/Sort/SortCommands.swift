@@ -2,12 +2,12 @@ import Base
 import Database
 import RESP
 
-// SORT. Elements with equal keys go by their bytes, and after that by the order in which they stood: the result depends on the data
-// alone. Texts are compared byte by byte, whatever the locale.
+// SORT. Ties are broken by the elements' bytes and then by their original order, so the result depends only on the data. Strings
+// are compared bytewise, regardless of the locale.
 enum SortCommands {
     private static let complexity = "O(N+M*log(M)) for N elements of which M are returned; O(N) without sorting"
 
-    /// The keys of BY and GET follow from the elements.
+    /// The keys that BY and GET read depend on the elements.
     private static let elements = KeySpecification(
         [.readOnly, .access], begin: .unknown(option: nil, values: [:]), find: .range(last: 0, step: 1, limit: 0))
 
@@ -41,13 +41,13 @@ enum SortCommands {
 
     private static func sortReadOnly(_ execution: Execution) { run(execution, isReadOnly: true) }
 
-    /// The words of the command.
+    /// The options of SORT.
     private struct Options {
         var isDescending = false
         var isAlphabetic = false
-        /// Elements to leave out at the front.
+        /// The number of elements to skip.
         var start: Int64 = 0
-        /// Elements to return at most; negative: all.
+        /// The maximum number of elements to return; negative for all.
         var limit: Int64 = -1
         var destination: ByteView?
         var by: ByteView?
@@ -63,7 +63,7 @@ enum SortCommands {
         }
     }
 
-    /// Values that one SORT returns at most.
+    /// The maximum number of values that one SORT returns.
     static let resultMax = 1 << 26
 
     private static func options(_ execution: Execution, isReadOnly: Bool) -> Options? {
@@ -118,7 +118,7 @@ enum SortCommands {
         if let type, type != .list, type != .set, type != .sortedSet { return execution.wrongType() }
         let count = type == nil ? 0 : entry?.collection.count ?? 0
         if options.keepsOrder, type == .set, options.destination != nil || execution.isInScript {
-            // The order of a set is nobody's business, so what is stored, or what a script may store, is sorted all the same.
+            // The order of a set is unspecified, so a result that is stored, or that a script may store, is sorted anyway.
             options.keepsOrder = false
             options.isAlphabetic = true
             options.by = nil
@@ -141,7 +141,7 @@ enum SortCommands {
                 result = range.map { elements[sorted[$0]] }
             }
         } else {
-            // Redis looks at the numbers even where none is returned.
+            // Redis validates the numbers even if it returns none.
             if let entry, !options.keepsOrder, sorted(ordered(entry, 0..<count, isDescending: false), options, execution) == nil {
                 return execution.reply.error("ERR One or more scores can't be converted into double")
             }
@@ -154,14 +154,14 @@ enum SortCommands {
         }
     }
 
-    /// The places of the sorted elements that are returned.
+    /// The indexes of the sorted elements to return.
     private static func range(_ options: Options, count: Int) -> Range<Int> {
         let start = Int(min(max(options.start, 0), Int64(count)))
         if options.limit < 0 { return start..<count }
         return start..<(start + Int(min(options.limit, Int64(count - start))))
     }
 
-    /// Some of the elements as they stand in the value: of lists and sorted sets from either end.
+    /// A range of the elements in their stored order. Lists and sorted sets can be read from either end.
     private static func ordered(_ entry: StoredKey, _ range: Range<Int>, isDescending: Bool) -> [PackedElement] {
         var elements: [PackedElement] = []
         elements.reserveCapacity(range.count)
@@ -202,13 +202,13 @@ enum SortCommands {
 
     // MARK: sorting
 
-    /// An element's place and what it goes by.
+    /// An element's index and sort key.
     private struct Weighted {
         var score: Double
         var index: Int
     }
 
-    /// The indexes of the elements in sorted order; nil where one has no number to go by.
+    /// The indexes of the elements in sorted order; nil if a sort key is not a number.
     private static func sorted(_ elements: [PackedElement], _ options: Options, _ execution: Execution) -> [Int]? {
         let pattern = options.by.map { SortPattern($0) }
         let name = ByteBuffer(capacity: 64)
@@ -247,21 +247,21 @@ enum SortCommands {
         return order
     }
 
-    /// Order of the bytes.
+    /// Compares bytewise.
     private static func compare(_ first: PackedElement, _ second: PackedElement) -> Int {
         if !first.isInteger, !second.isInteger { return first.bytes.compare(second.bytes) }
         let order = first.withBytes { bytes in second.withBytes { bytes.compare($0) } }
         return order == 0 ? 0 : order < 0 ? -1 : 1
     }
 
-    /// As above; what is not there comes first.
+    /// As above; a missing value sorts first.
     private static func compare(_ first: PackedElement?, _ second: PackedElement?) -> Int {
         guard let first else { return second == nil ? 0 : -1 }
         guard let second else { return 1 }
         return compare(first, second)
     }
 
-    /// The number that C's `strtod` reads from a whole string: blanks in front are allowed, nothing is 0, and a zero byte ends it.
+    /// Parses a whole string as C's `strtod` does: leading spaces are allowed, an empty string is 0, and a zero byte ends it.
     private static func score(_ element: PackedElement) -> Double? {
         if element.isInteger { return Double(element.integer) }
         let text = element.bytes.slice(0, element.bytes.firstIndex(of: 0) ?? element.bytes.count)

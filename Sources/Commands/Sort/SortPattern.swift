@@ -6,12 +6,12 @@ import RESP
 struct SortPattern {
     /// Whether it stands for the element itself ("#").
     let isElement: Bool
-    /// What stands around the element in the key's name; nil where the pattern has no star and so names nothing.
+    /// The parts of the key name around the element; nil if the pattern has no `*` and so names no key.
     private let name: (prefix: ByteView, suffix: ByteView)?
     /// The field of the hash at the key.
     private let field: ByteView?
 
-    /// Reads a pattern as C's string functions do: what stands behind a zero byte is not searched.
+    /// Parses a pattern as C's string functions do: the search stops at a zero byte.
     init(_ text: ByteView) {
         isElement = text.count == 1 && text[0] == UInt8(ascii: "#")
         let searched = text.slice(0, text.firstIndex(of: 0) ?? text.count)
@@ -21,7 +21,7 @@ struct SortPattern {
             return
         }
         let arrow = SortPattern.arrow(in: searched, from: star + 1)
-        // An arrow with nothing behind it is a part of the name.
+        // A trailing `->` is part of the name.
         if let arrow, arrow + 2 < searched.count {
             name = (text.slice(0, star), text.slice(star + 1, arrow - star - 1))
             field = text.dropFirst(arrow + 2)
@@ -45,7 +45,7 @@ struct SortPattern {
         text.slice(0, text.firstIndex(of: 0) ?? text.count).firstIndex(of: UInt8(ascii: "*")) != nil
     }
 
-    /// What the pattern leads to for an element; nil where there is no such key or field, or it holds another type. Valid until the
+    /// The value that the pattern selects for an element; nil if the key or field is absent or has another type. Valid until the
     /// next change.
     func value(for element: PackedElement, _ execution: Execution, _ buffer: ByteBuffer) -> PackedElement? {
         if isElement { return element }

@@ -62,8 +62,8 @@ extension SortedSetCommands {
 
     private enum Aggregate { case sum, min, max }
 
-    /// One of the keys: a sorted set, or a set, whose members count 1 each. The request holds the values, so that asking for each of
-    /// many members counts no references.
+    /// One input key: a sorted set, or a set whose members have the score 1. The request owns the values, so that lookups count
+    /// no references.
     private struct Source {
         enum Content {
             case none
@@ -81,7 +81,7 @@ extension SortedSetCommands {
             }
         }
 
-        /// About what its members take in a sorted set.
+        /// The approximate size of its members in a sorted set.
         var estimatedBytes: Int {
             var bytes: Int = 0
             forEach { member, _ in
@@ -192,7 +192,7 @@ extension SortedSetCommands {
         }
     }
 
-    // MARK: reading the words
+    // MARK: parsing
 
     private static func request(
         _ execution: Execution, _ operation: Operation, keysAt place: Int, countsOnly: Bool
@@ -256,7 +256,7 @@ extension SortedSetCommands {
         return word.equalsIgnoringCase("max") ? .max : nil
     }
 
-    /// The value of a key; nil after a wrong type was replied.
+    /// Looks up a key. Returns nil after replying WRONGTYPE.
     private static func source(_ execution: Execution, _ key: ByteView, _ owners: inout [CollectionValue]) -> Source? {
         guard let entry = execution.isRead ? execution.lookupRead(key) : execution.lookupWrite(key) else {
             if !execution.isRead { execution.noteMiss(key) }
@@ -286,14 +286,14 @@ extension SortedSetCommands {
             // Opposite infinities make 0.
             let sum = a + b
             return sum.isNaN ? 0 : sum
-        // What is not a number is neither less nor greater, and so left out.
+        // NaN is neither less nor greater, and so is ignored.
         case .min: return b < a ? b : a
         case .max: return b > a ? b : a
         }
     }
 
-    /// Calls `body` with the sources from the smallest to the largest, those of equal size as they came: the order of additions is part of
-    /// the result. They stand in memory: asking an array for each of them would count its references at each member.
+    /// Calls `body` with the sources in stable order of size, smallest first: the order of additions affects the result. They are
+    /// passed as a buffer, because an array access would count references for every member.
     private static func withSourcesBySize<Result>(
         _ request: Request, _ body: (UnsafeBufferPointer<Source>) -> Result
     ) -> Result {
@@ -329,7 +329,7 @@ extension SortedSetCommands {
         table.root.release()
     }
 
-    /// Adds the members of a source, or to those that are there.
+    /// Adds the members of a source, combining scores with those already present.
     private static func merge(_ source: Source, _ aggregate: Aggregate, into table: inout ByteStringTable) {
         source.forEach { member, score in
             let weighted = weighted(score, source.weight)
@@ -356,7 +356,7 @@ extension SortedSetCommands {
                     let other = sources[index]
                     let found = other.isSame(first) ? score : other.score(of: member, seed: seed)
                     guard let found else { return true }
-                    // Infinity times zero is no number here, and takes the sum so far to 0 with it, as in Redis.
+                    // Here infinity times zero is NaN, which resets the sum to 0, as in Redis.
                     sum = combined(sum, found * other.weight, aggregate)
                 }
                 return body(member, sum)

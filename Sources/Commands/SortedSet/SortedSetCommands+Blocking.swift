@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Pops that wait where there is nothing to take.
+// Blocking pops.
 extension SortedSetCommands {
     static let blockingDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Ranges: returned, stored, removed; and popping from either end.
+// Reading, storing and removing ranges, and popping from either end.
 extension SortedSetCommands {
     static let rangeDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -144,7 +144,7 @@ extension SortedSetCommands {
         replace(execution.arguments[1], with: result, "zrangestore", execution)
     }
 
-    /// Stores a result, or deletes the key where nothing is in it; replies the count.
+    /// Stores a result, or deletes the key if the result is empty. Replies with the count.
     static func replace(_ key: ByteView, with result: SortedSetValue, _ event: StaticString, _ execution: Execution) {
         if result.count == 0 {
             execution.delete(key)
@@ -176,7 +176,7 @@ extension SortedSetCommands {
         remove(execution, "zremrangebylex", single: range.single) { range.ranks(in: $0) }
     }
 
-    /// Removes a range. One that can hold no member but `single`, where all members have the same score, needs no rank in a large set.
+    /// Removes a range. If it can contain only `single` and all scores are equal, a large set needs no rank lookup.
     @inline(__always)
     private static func remove(
         _ execution: Execution, _ event: StaticString, single: ByteView? = nil, _ ranks: (SortedSetValue) -> Range<Int>
@@ -218,18 +218,18 @@ extension SortedSetCommands {
         guard case .value(let value) = execution.found(found, { $0.array(0) }) else { return }
         if wanted == 0 { return execution.reply.array(0) }
         let count = min(wanted ?? 1, value.count)
-        // Pairs are arrays of their own where a count was given, in RESP3.
+        // In RESP3, pairs are nested arrays if a count was given.
         if wanted == nil { execution.reply.array(2) } else { execution.reply.pairs(count) }
         popAndReply(value, count, highest: highest, wanted == nil ? .flat : .pairs, at: arguments[1], execution)
     }
 
-    /// How members that are popped stand in the reply with their scores.
+    /// How popped members and their scores appear in the reply.
     enum PopShape {
-        /// One behind the other.
+        /// Alternating in one array.
         case flat
         /// As `ReplyWriter.pairs` has them.
         case pairs
-        /// As arrays, in both protocols.
+        /// As nested arrays, in both protocols.
         case arrays
     }
 
@@ -257,13 +257,13 @@ extension SortedSetCommands {
         execution.changed(value, at: key)
     }
 
-    /// What ZMPOP and BZMPOP ask for: of the first of some keys that holds a sorted set, so many members from an end.
+    /// The arguments of ZMPOP and BZMPOP: pop some members from the first key that holds a sorted set.
     struct PopRequest {
         let keys: Range<Int>
         let highest: Bool
         var count = 1
 
-        /// Reads the words from the number of keys on. Nil after the error was replied.
+        /// Parses the arguments from `numkeys` on. Returns nil after replying with an error.
         init?(_ execution: Execution, at first: Int) {
             let arguments = execution.arguments
             let error: StaticString = "ERR numkeys should be greater than 0"
@@ -284,7 +284,7 @@ extension SortedSetCommands {
         if !pop(request, execution) { execution.reply.nullArray() }
     }
 
-    /// Carries out ZMPOP. False where no key holds a sorted set: nothing is replied.
+    /// Executes ZMPOP. Returns false, without a reply, if no key holds a sorted set.
     static func pop(_ request: PopRequest, _ execution: Execution) -> Bool {
         for index in request.keys {
             let key = execution.arguments[index]

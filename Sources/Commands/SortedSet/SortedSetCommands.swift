@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Adding, removing, and asking about single members.
+// Adding, removing and querying single members.
 enum SortedSetCommands {
     static let definitions: [CommandDefinition] = .sorted(
         basicDefinitions, algebraDefinitions, blockingDefinitions, rangeDefinitions)
@@ -114,7 +114,7 @@ enum SortedSetCommands {
         case notANumber
     }
 
-    /// Puts a sorted set that was changed back, or in where it is new.
+    /// Stores a new sorted set, or records the change of an existing one.
     @inline(__always)
     static func store(_ value: SortedSetValue, isNew: Bool, at key: ByteView, _ execution: Execution) {
         if isNew { execution.setCollection(key, value) } else { execution.changed(value, at: key) }
@@ -133,7 +133,7 @@ enum SortedSetCommands {
 
     @inline(__always)
     private static func addOption(_ word: ByteView) -> AddOptions? {
-        // Scores are the usual case: none of them begins with one of the letters that options begin with.
+        // Fast path for scores: no score starts with a letter that an option starts with.
         if word.count < 2 || word.count > 4 || word[0] < 0x41 { return nil }
         if word.equalsIgnoringCase("nx") { return .onlyNew }
         if word.equalsIgnoringCase("xx") { return .onlyExisting }
@@ -144,7 +144,7 @@ enum SortedSetCommands {
     }
 
     private static func zincrby(_ execution: Execution) {
-        // Redis reads options of ZADD here too, and then has a member too few.
+        // Redis parses ZADD options here too, and then finds too few arguments.
         if addOption(execution.arguments[2]) != nil { return execution.syntaxError() }
         add(execution, from: 2, .increments)
     }
@@ -362,7 +362,7 @@ enum SortedSetCommands {
         }
     }
 
-    /// Begins a list of members, with scores as one of its elements each, or as pairs in RESP3.
+    /// Starts an array of members. Scores follow their members in RESP2, and form pairs with them in RESP3.
     @inline(__always)
     static func beginMembers(_ count: Int, withScores: Bool, _ reply: ReplyWriter) {
         withScores ? reply.pairs(count) : reply.array(count)

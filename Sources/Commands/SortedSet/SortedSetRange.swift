@@ -2,14 +2,14 @@ import Base
 import Database
 import RESP
 
-/// A range of scores, as its two words say: "(1" is greater than 1, "1" is 1 or greater.
+/// A range of scores: "(1" is exclusive, "1" is inclusive.
 struct ScoreRange {
     var lower: Double
     var upper: Double
     var excludesLower: Bool
     var excludesUpper: Bool
 
-    /// Nil where one of the words is not a number.
+    /// Nil if a bound is not a number.
     init?(_ lower: ByteView, _ upper: ByteView) {
         guard let low = ScoreRange.bound(lower), let high = ScoreRange.bound(upper) else { return nil }
         (self.lower, excludesLower) = low
@@ -21,8 +21,8 @@ struct ScoreRange {
         return number(word).map { ($0, false) }
     }
 
-    /// What C's `strtod` makes of the word, which is what Redis asks here: nothing is 0, white space in front is allowed, a
-    /// zero byte ends it, and a number that is too large is infinite.
+    /// Parses a bound as Redis does, with C's `strtod`: an empty string is 0, leading white space is allowed, a zero byte ends
+    /// it, and a number that is too large is infinite.
     private static func number(_ word: ByteView) -> Double? {
         var text = word
         if let end = text.firstIndex(of: 0) { text = text.slice(0, end) }
@@ -49,7 +49,7 @@ struct ScoreRange {
     }
 }
 
-/// A range of members in byte order, as its two words say: "[a" is a or greater, "(a" greater, "-" and "+" are the ends.
+/// A range of members in byte order: "[a" is inclusive, "(a" is exclusive, and "-" and "+" are unbounded.
 struct MemberRange {
     enum Bound {
         case lowest
@@ -60,7 +60,7 @@ struct MemberRange {
     var lower: Bound
     var upper: Bound
 
-    /// Nil where one of the words is none of these.
+    /// Nil if a bound is invalid.
     init?(_ lower: ByteView, _ upper: ByteView) {
         guard let low = MemberRange.bound(lower), let high = MemberRange.bound(upper) else { return nil }
         self.lower = low
@@ -85,7 +85,7 @@ struct MemberRange {
         return low
     }
 
-    /// The ranks of the members in the range, where all have the same score.
+    /// The ranks of the members in the range, assuming that all scores are equal.
     func ranks(in value: SortedSetValue) -> Range<Int> {
         if let low = single {
             // One member, or none.
@@ -108,7 +108,7 @@ struct MemberRange {
     }
 }
 
-/// What the words of ZRANGE and its relatives ask for.
+/// The parsed arguments of ZRANGE and its variants.
 struct SortedSetRange {
     enum Kind {
         case ranks(Int, Int)
@@ -116,7 +116,7 @@ struct SortedSetRange {
         case members(MemberRange)
     }
 
-    /// By what a command counts; nil where its words say it.
+    /// What the bounds refer to.
     enum By { case rank, score, member }
 
     var kind: Kind
@@ -160,7 +160,7 @@ struct SortedSetRange {
             }
             index += 1
         }
-        // As Redis has it, a limit of -1 is no limit, and so no error either.
+        // As in Redis, a limit of -1 means no limit, and so is not an error.
         if let limit, limit != -1, by == nil || by == .rank {
             execution.reply.error("ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX")
             return nil
@@ -175,7 +175,7 @@ struct SortedSetRange {
     }
 
     private static func ends(_ execution: Execution, _ first: Int, by: By, isReversed: Bool) -> Kind? {
-        // Backwards, the greater end comes first.
+        // In reverse order, the upper bound comes first.
         let (low, high) = isReversed ? (first + 1, first) : (first, first + 1)
         switch by {
         case .rank:

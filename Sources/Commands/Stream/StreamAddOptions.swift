@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// What the words of XADD before its fields say, and those of XTRIM.
+/// The options of XADD and XTRIM.
 struct StreamAddOptions {
     /// The ID that XADD asks for.
     enum WantedID: Equatable {
@@ -17,16 +17,16 @@ struct StreamAddOptions {
     var makesNoStream = false
     /// Nil: nothing is trimmed.
     var goal: StreamTree.TrimGoal?
-    /// Whether whole nodes alone go.
+    /// Whether only whole nodes are trimmed.
     var isApproximate = false
-    /// Entries that go at most; 0 for any number.
+    /// The maximum number of entries to trim; 0 for no limit.
     var limit = 0
     /// Index of the ID (XADD).
     var end = 0
 
     private var hasLimit = false
 
-    /// Reads the words from argument 2 on. Nil after the error was replied.
+    /// Parses the arguments from argument 2 on. Returns nil after replying with an error.
     static func parse(_ execution: Execution, adds: Bool) -> StreamAddOptions? {
         let arguments = execution.arguments
         var options = StreamAddOptions()
@@ -65,7 +65,8 @@ struct StreamAddOptions {
         return options.isConsistent(execution, adds: adds) ? options : nil
     }
 
-    /// Reads `MAXLEN [=|~] count` or `MINID [=|~] id`, and leaves `index` at its last word. False after the error was replied.
+    /// Parses `MAXLEN [=|~] count` or `MINID [=|~] id`, and leaves `index` at its last argument. Returns false after replying
+    /// with an error.
     private mutating func parseGoal(_ execution: Execution, _ index: inout Int, more: Int) -> Bool {
         let arguments = execution.arguments
         if goal != nil {
@@ -93,7 +94,7 @@ struct StreamAddOptions {
         return true
     }
 
-    /// Whether the options go together, and sets the limit where none was given. False after the error was replied.
+    /// Checks that the options are compatible, and sets the default limit. Returns false after replying with an error.
     private mutating func isConsistent(_ execution: Execution, adds: Bool) -> Bool {
         if limit > 0 && goal == nil {
             execution.reply.error("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")

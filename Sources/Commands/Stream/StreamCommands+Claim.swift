@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Taking over what is pending for another consumer.
+// XCLAIM and XAUTOCLAIM.
 extension StreamCommands {
     static let claimDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -26,18 +26,18 @@ extension StreamCommands {
             body: .write(xclaim, reply: .storedData, work: .argumentsAndReply)),
     ]
 
-    /// What the words of XCLAIM say.
+    /// The arguments of XCLAIM.
     private struct Claim {
         var idleMin: Int64 = 0
         var ids: [StreamID] = []
         /// Milliseconds since 1970; nil: now.
         var deliveryTime: Int64?
-        /// Negative: the number of deliveries counts on.
+        /// If negative, the delivery count is incremented as usual.
         var deliveryCount: Int64 = -1
         var lastID = StreamID.zero
-        /// Whether what is not pending becomes so.
+        /// FORCE: whether an entry that is not pending becomes pending.
         var forces = false
-        /// Whether IDs alone are replied, and no delivery is counted.
+        /// JUSTID: reply with IDs only, and don't count a delivery.
         var justIDs = false
     }
 
@@ -74,13 +74,13 @@ extension StreamCommands {
         execution.changedAside(value, at: arguments[1])
     }
 
-    /// The time that a claim sets; what makes no sense is now, as clients may have clocks of their own.
+    /// The delivery time that a claim sets. An implausible time becomes now, because the client's clock may differ.
     private static func deliveryTime(_ claim: Claim, now: Int64) -> Int64 {
         guard let time = claim.deliveryTime, time >= 0, time <= now else { return now }
         return time
     }
 
-    /// Reads the words of XCLAIM. Nil after the error was replied.
+    /// Parses the arguments of XCLAIM. Returns nil after replying with an error.
     private static func claim(_ execution: Execution) -> Claim? {
         let (arguments, now) = (execution.arguments, execution.nowMilliseconds)
         var claim = Claim()
@@ -133,7 +133,7 @@ extension StreamCommands {
         return claim
     }
 
-    /// What the words of XAUTOCLAIM say.
+    /// The arguments of XAUTOCLAIM.
     private struct AutomaticClaim {
         var idleMin: Int64
         var start: StreamID
@@ -141,7 +141,7 @@ extension StreamCommands {
         var justIDs = false
     }
 
-    /// Entries that are looked at for each one that may be claimed, as in Redis.
+    /// The number of entries examined for each one that may be claimed, as in Redis.
     private static let attemptsPerClaim = 10
     /// The largest count, as in Redis.
     private static let claimsMax = Int64.max / 16

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Consumer groups: making, moving and removing them and their consumers.
+// XGROUP: creating, repositioning and removing consumer groups and consumers.
 extension StreamCommands {
     static let groupDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -144,14 +144,14 @@ extension StreamCommands {
             ])
     }
 
-    // MARK: parts
+    // MARK: helpers
 
     private struct GroupOptions {
         var makesStream = false
         var entriesRead: Int64 = -1
     }
 
-    /// The options behind argument 4. Nil after the error was replied.
+    /// The options after argument 4. Returns nil after replying with an error.
     private static func groupOptions(_ execution: Execution, makesStream: Bool) -> GroupOptions? {
         let arguments = execution.arguments
         var options = GroupOptions()
@@ -176,7 +176,8 @@ extension StreamCommands {
         return options
     }
 
-    /// The stream at argument 2 and its group at argument 3, to be changed: the caller ends that. Nil after the error was replied.
+    /// Opens the stream at argument 2 and its group at argument 3 for editing; the caller ends the edit. Returns nil after
+    /// replying with an error.
     @inline(__always)
     private static func editGroup(_ execution: Execution) -> (StreamValue, StreamGroupTree.Edit)? {
         let arguments = execution.arguments

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// XINFO: what is known of a stream, its groups and their consumers.
+// XINFO.
 extension StreamCommands {
     static let infoDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -114,16 +114,17 @@ extension StreamCommands {
             ])
     }
 
-    // MARK: parts
+    // MARK: helpers
 
-    /// The stream at argument 2. Nil after the error was replied.
+    /// The stream at argument 2. Returns nil after replying with an error.
     private static func informedStream(_ execution: Execution) -> StreamValue? {
         let found = execution.read(StreamValue.self, at: execution.arguments[2])
         guard case .value(let value) = execution.found(found, { $0.error("ERR no such key") }) else { return nil }
         return value
     }
 
-    /// Seven facts. Redis counts the nodes of its radix tree; here those are the pages of the tree, and one for the stream.
+    /// Replies with seven fields. Redis counts the nodes of its radix tree; here that is the tree's pages plus one for the
+    /// stream.
     private static func replyFacts(_ value: StreamValue, _ reply: ReplyWriter) {
         let position = value.position
         reply.bulk("length")
@@ -142,7 +143,7 @@ extension StreamCommands {
         reply.streamID(position.firstID)
     }
 
-    /// Replies the first entry of a walk, null where there is none.
+    /// Replies with the first entry of an iteration, or null.
     private static func replyFirst(_ reply: ReplyWriter, _ walk: ((StreamEntry) -> Bool) -> Void) {
         var isFound = false
         walk { entry in
@@ -153,7 +154,7 @@ extension StreamCommands {
         if !isFound { reply.null() }
     }
 
-    /// The last four of a group's facts: where it is and what it has still to read.
+    /// Replies with a group's last four fields: its position and its lag.
     private static func replyProgress(_ group: StreamGroup, of value: StreamValue, _ reply: ReplyWriter) {
         reply.bulk("last-delivered-id")
         reply.streamID(group.lastID)

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// What is delivered and not acknowledged: acknowledging it, looking at it.
+// Pending entries: XACK and XPENDING.
 extension StreamCommands {
     static let pendingDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -38,7 +38,7 @@ extension StreamCommands {
         if acknowledged > 0 { execution.changedAside(value, at: arguments[1]) }
     }
 
-    /// What the words of the long form of XPENDING say.
+    /// The arguments of the extended form of XPENDING.
     private struct PendingRange {
         var idleMin: Int64 = 0
         var start = StreamID.zero
@@ -85,7 +85,7 @@ extension StreamCommands {
         return range
     }
 
-    /// The short form: how much is pending, from where to where, and for whom.
+    /// The summary form: the number of pending entries, their ID range, and the count per consumer.
     private static func replySummary(_ group: StreamGroup, _ reply: ReplyWriter) {
         reply.array(4)
         reply.integer(group.pendingCount)

@@ -42,7 +42,7 @@ extension StreamCommands {
         replyEntries(value, from: start, through: end, count: count.map { Int($0) } ?? .max, isReversed: isReversed, reply)
     }
 
-    /// Replies up to `count` entries as an array.
+    /// Replies with up to `count` entries as an array.
     static func replyEntries(
         _ value: StreamValue, from start: StreamID = .zero, through end: StreamID = .last, count: Int,
         isReversed: Bool = false, _ reply: ReplyWriter

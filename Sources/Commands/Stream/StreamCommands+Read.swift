@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Reading what is new: alone, or as a consumer of a group.
+// XREAD and XREADGROUP.
 extension StreamCommands {
     static let readDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -50,7 +50,7 @@ extension StreamCommands {
 
     private static func xreadgroup(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
-        // A consumer that waits is noted once.
+        // A blocked consumer is recorded only on its first attempt.
         if execution.isTriedAgain && !hasNews(execution, request, group: names) { return wait(execution, request) }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
@@ -83,7 +83,8 @@ extension StreamCommands {
         end(execution, request, begun, streams)
     }
 
-    /// Whether there is something to reply: entries that the group was never given, or what is pending, which is replied even where it is nothing.
+    /// Whether the command can reply: the group has undelivered entries, or the request is for pending entries, which replies
+    /// even if there are none.
     private static func hasNews(_ execution: Execution, _ request: StreamReadRequest, group: Int) -> Bool {
         for index in 0..<request.streams {
             guard case .undelivered = request.start(index),
@@ -95,7 +96,7 @@ extension StreamCommands {
         return false
     }
 
-    /// Waits for entries. What `$` stands for is fixed by now.
+    /// Blocks for new entries. `$` is resolved to an ID now.
     private static func wait(_ execution: Execution, _ request: StreamReadRequest) {
         var wish = Execution.Wish(
             type: .stream, keys: request.keys..<(request.keys + request.streams), timeout: request.timeout,
@@ -130,7 +131,7 @@ extension StreamCommands {
 
     // MARK: groups
 
-    /// The consumer of a name, seen now; new where there is none. The caller puts it back with its times.
+    /// Finds or creates a consumer and marks it as seen now. The caller stores it with its times.
     static func consumer(
         named name: ByteView, in group: StreamGroup, now: Int64, of key: ByteView, _ execution: Execution
     ) -> StreamConsumer {
@@ -142,7 +143,7 @@ extension StreamCommands {
         return consumer
     }
 
-    /// Replies what was never delivered to the group, and makes it pending for the consumer.
+    /// Replies with the group's undelivered entries, and makes them pending for the consumer.
     private static func deliver(
         _ value: StreamValue, _ group: StreamGroup, _ consumer: inout StreamConsumer, _ request: StreamReadRequest,
         _ execution: Execution
@@ -174,7 +175,8 @@ extension StreamCommands {
         reply.end(begun, count: written)
     }
 
-    /// Replies what is pending for the consumer, and counts a delivery of it. An entry that is no longer in the stream has no fields.
+    /// Replies with the consumer's pending entries, and counts a delivery for each. An entry that was deleted from the stream has
+    /// no fields.
     private static func replyHistory(
         _ value: StreamValue, _ group: StreamGroup, _ consumer: StreamConsumer, behind last: StreamID,
         _ request: StreamReadRequest, _ execution: Execution

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Adding, deleting, trimming; the length; and what the stream commands share.
+// Adding, deleting and trimming entries, XLEN, and helpers shared by the stream commands.
 extension ReplyWriter {
     /// The text of an ID as a bulk string.
     func streamID(_ id: StreamID) { id.withText { bulk($0) } }
@@ -20,7 +20,7 @@ extension ReplyWriter {
 }
 
 extension Execution {
-    /// The argument at `index` as an ID that must not be `-` or `+`. Nil after the error was replied.
+    /// The argument at `index` as an ID that must not be `-` or `+`. Returns nil after replying with an error.
     func streamID(_ index: Int) -> StreamID? {
         if let parsed = StreamID.parse(arguments[index]) { return parsed.id }
         invalidStreamID()
@@ -30,7 +30,7 @@ extension Execution {
     /// Replies that an argument is not an ID.
     func invalidStreamID() { reply.error("ERR Invalid stream ID specified as stream command argument") }
 
-    /// Whether all arguments from `first` on are IDs; replies the error where one is not.
+    /// Whether all arguments from `first` on are IDs. Replies with an error if not.
     func checkStreamIDs(from first: Int) -> Bool {
         for index in first..<arguments.count where StreamID.parse(arguments[index]) == nil {
             invalidStreamID()
@@ -39,7 +39,8 @@ extension Execution {
         return true
     }
 
-    /// The argument at `index` as the beginning of a range, `(` in front of an ID excludes it. Nil after the error was replied.
+    /// The argument at `index` as the beginning of a range, `(` in front of an ID excludes it. Returns nil after replying with an
+    /// error.
     func rangeStart(_ index: Int) -> StreamID? {
         guard let (id, isExcluded) = rangeEnd(index, missingSequence: 0) else { return nil }
         if !isExcluded { return id }
@@ -67,14 +68,14 @@ extension Execution {
         return nil
     }
 
-    /// The argument at `index` as an integer; nil after the error was replied.
+    /// The argument at `index` as an integer. Returns nil after replying with an error.
     func streamInteger(_ index: Int, error: StaticString? = nil) -> Int64? {
         if let value = parseInteger(arguments[index]) { return value }
         if let error { reply.error(error) } else { notInteger() }
         return nil
     }
 
-    /// Puts a stream that was changed back, or in where it is new.
+    /// Stores a new stream, or records the change of an existing one.
     @inline(__always)
     func store(_ value: StreamValue, isNew: Bool, at key: ByteView) {
         if isNew { setCollection(key, value) } else { changed(value, at: key) }
@@ -159,7 +160,7 @@ enum StreamCommands {
         execution.reply.streamID(id)
     }
 
-    /// The ID of the next entry. Nil after the error was replied.
+    /// The ID of the next entry. Returns nil after replying with an error.
     @inline(__always)
     private static func nextID(
         _ wanted: StreamAddOptions.WantedID, behind last: StreamID, _ execution: Execution

@@ -2,38 +2,38 @@ import Base
 import Database
 import RESP
 
-/// What the words of XREAD and XREADGROUP say.
+/// The parsed arguments of XREAD and XREADGROUP.
 struct StreamReadRequest {
-    /// From where a stream is read.
+    /// Where reading starts in a stream.
     enum Start {
-        /// Behind this ID: of the stream, or of what is pending for the consumer.
+        /// After this ID, in the stream or in the consumer's pending entries.
         case behind(StreamID)
-        /// `>`: what was never delivered to the group.
+        /// `>`: the entries that were never delivered to the group.
         case undelivered
     }
 
-    /// Entries of each stream at most.
+    /// The maximum number of entries per stream.
     var count = Int.max
-    /// Whether the command would wait for entries where there are none.
+    /// Whether BLOCK was given.
     var blocks = false
-    /// For how many milliseconds; 0 for ever.
+    /// In milliseconds; 0 for no timeout.
     var timeout: Int64 = 0
-    /// Whether what is delivered is not pending.
+    /// NOACK: delivered entries don't become pending.
     var needsNoAcknowledgement = false
-    /// Index of the group's name (the consumer's is behind it); nil for XREAD.
+    /// Index of the group's name (the consumer's is after it); nil for XREAD.
     var group: Int?
     /// Index of the first key.
     var keys = 0
-    /// Streams that are read.
+    /// The number of streams.
     var streams = 0
-    /// From where the first is read, and from where each one is, where there are several: one alone needs no array.
+    /// The start in the first stream, and in every stream if there are several. A single stream needs no array.
     private var first = Start.undelivered
     private var starts: [Start] = []
 
-    /// From where a stream is read.
+    /// Where reading starts in the stream at `index`.
     func start(_ index: Int) -> Start { streams == 1 ? first : starts[index] }
 
-    /// Reads the words and looks up the streams and their groups. Nil after the error was replied.
+    /// Parses the arguments and looks up the streams and their groups. Returns nil after replying with an error.
     static func parse(_ execution: Execution, inGroup: Bool) -> StreamReadRequest? {
         var request = StreamReadRequest()
         guard request.parseOptions(execution, inGroup: inGroup) else { return nil }
@@ -122,7 +122,7 @@ struct StreamReadRequest {
         return true
     }
 
-    /// From where one stream is read. Nil after the error was replied.
+    /// Parses the start ID of one stream. Returns nil after replying with an error.
     private func start(_ execution: Execution, keyAt key: Int, idAt index: Int) -> Start? {
         let (arguments, reply) = (execution.arguments, execution.reply)
         var value: StreamValue?

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-// Changing a part of a string, and counting.
+// Changing part of a string, and counters.
 extension StringCommands {
     static let changeDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -61,7 +61,7 @@ extension StringCommands {
     /// Longest string in bytes (`proto-max-bulk-len`).
     static let stringBytesMax = 512 << 20
 
-    /// Whether a string of so many bytes is allowed; replies the error when not.
+    /// Whether a string may have this length. Replies with an error if not.
     static func isAllowed(_ byteCount: Int, _ execution: Execution) -> Bool {
         if byteCount <= stringBytesMax { return true }
         execution.reply.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")

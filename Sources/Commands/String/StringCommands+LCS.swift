@@ -13,7 +13,7 @@ extension StringCommands {
             body: .read(lcs, reply: .replicated, work: .pairsOfBytes))
     ]
 
-    /// Pairs of prefixes: as many as Redis's table, of 4 bytes for each, has room for within proto-max-bulk-len.
+    /// The maximum number of prefix pairs: as many as fit in Redis's table, at 4 bytes each, within proto-max-bulk-len.
     private static let pairsMax = 1 << 27
 
     private struct Options {
@@ -79,7 +79,7 @@ extension StringCommands {
         return options
     }
 
-    /// Replies the matching stretches, from the back to the front, and the length.
+    /// Replies with the matching ranges, from back to front, and the length.
     private static func replyIndexes(
         _ execution: Execution, _ table: SubsequenceTable, _ a: [UInt8], _ b: [UInt8], _ options: Options
     ) {

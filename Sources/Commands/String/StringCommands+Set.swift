@@ -4,13 +4,13 @@ import RESP
 
 /// The options of SET and GETEX.
 private struct SetOptions {
-    /// How a deadline is given.
+    /// The unit of the expiry argument.
     enum Unit {
         case seconds, milliseconds, unixSeconds, unixMilliseconds
         var isRelative: Bool { self == .seconds || self == .milliseconds }
         var isSeconds: Bool { self == .seconds || self == .unixSeconds }
     }
-    /// The words without an argument.
+    /// The options that take no value.
     struct Words: OptionSet {
         let rawValue: UInt8
         static let onlyIfAbsent = Words(rawValue: 1)
@@ -24,7 +24,7 @@ private struct SetOptions {
     /// The argument that holds the deadline.
     var deadlineIndex = 0
 
-    /// Reads the words from `start` on; nil is a syntax error.
+    /// Parses the arguments from `start` on; nil is a syntax error.
     init?(_ arguments: Arguments.Views, from start: Int, isSet: Bool) {
         var index = start
         while index < arguments.count {
@@ -177,7 +177,7 @@ extension StringCommands {
         }
     }
 
-    /// The deadline in milliseconds since 1970 that an argument asks for; nil after an error reply.
+    /// The expiry time, in milliseconds since 1970, that an argument specifies. Returns nil after replying with an error.
     private static func absoluteDeadline(
         _ execution: Execution, _ argument: ByteView, _ unit: SetOptions.Unit
     ) -> Int64? {

@@ -51,7 +51,7 @@ enum StringCommands {
 
     private static func get(_ execution: Execution) { replyValue(execution) }
 
-    /// Replies the string at the first argument, null when it is absent; false after an error.
+    /// Replies with the string at the first argument, null when it is absent; false after an error.
     @inline(__always)
     @discardableResult
     static func replyValue(_ execution: Execution) -> Bool {

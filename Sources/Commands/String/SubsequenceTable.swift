@@ -8,7 +8,7 @@ import Base
 struct SubsequenceTable {
     /// Words of a row.
     private let width: Int
-    /// The rows behind 1, 2, … bytes of the first text; only the last one when they are not kept.
+    /// The rows after 1, 2, … bytes of the first text; only the last one when they are not kept.
     private var rows: [UInt64]
     /// Length of the longest common subsequence of the whole texts.
     let length: Int
@@ -46,7 +46,7 @@ struct SubsequenceTable {
         check(length <= min(a.count, b.count), "a common subsequence is in both texts")
     }
 
-    /// For each byte that the first text has: where the second one has it, a bit for each place; and which of these masks is whose.
+    /// For each distinct byte of the first text, a bit mask of its positions in the second text; and the index from byte to mask.
     private static func masks(_ a: [UInt8], _ b: [UInt8], width: Int) -> (masks: [UInt64], places: [Int]) {
         var places = [Int](repeating: -1, count: 256)
         var count = 0
@@ -61,7 +61,7 @@ struct SubsequenceTable {
         return (masks, places)
     }
 
-    /// Makes of the row of a prefix the row of the prefix that is longer by the byte of the mask at `offset`.
+    /// Advances a row to the prefix that is one byte longer. The mask of that byte is at `offset`.
     private static func step(
         _ row: UnsafeMutableBufferPointer<UInt64>, _ masks: UnsafeBufferPointer<UInt64>, at offset: Int
     ) {

@@ -2,28 +2,28 @@ import Base
 import Database
 import RESP
 
-/// The generic cell rate algorithm, a leaky bucket without a drip: all that is kept of a key is when it would be empty again if
-/// its requests had come evenly (the *theoretical arrival time*). In nanoseconds of the log's time.
+/// The generic cell rate algorithm (GCRA). A key stores only its *theoretical arrival time*: when its bucket would be empty again
+/// if its requests had arrived evenly, in nanoseconds of the log's time.
 ///
-/// Sources: ITU-T I.371, annex A; the words and replies are those of the redis-cell module.
+/// Sources: ITU-T I.371, annex A; the arguments and replies are those of the redis-cell module.
 struct CellRate {
     /// Time that one request takes up.
     let emissionInterval: Int128
     /// How far ahead of its even pace a key may be.
     let tolerance: Int128
 
-    /// What a request gets.
+    /// The result of a request.
     struct Outcome: Equatable {
         var isLimited: Bool
-        /// Requests that would be let through now.
+        /// The number of requests that would be allowed now.
         var remaining: Int64
-        /// Until the same request would be let through; nil where it was, or never will be.
+        /// The time until the same request would be allowed; nil if it was, or never will be.
         var retryAfter: Int128?
-        /// Until everything is as if nothing had come.
+        /// The time until the bucket is empty.
         var resetAfter: Int128
         /// The new theoretical arrival time.
         var arrival: Int128
-        /// Whether the key owed more than a full bucket, as it came from other limits, and was let off the rest.
+        /// Whether the key exceeded a full bucket, because it was used with other limits, and the excess was dropped.
         var isForgiven: Bool
     }
 
@@ -38,10 +38,10 @@ struct CellRate {
         tolerance = overflow ? .max : product
     }
 
-    /// Decides about a request of some size at `now`. `arrival` is what is known of the key.
+    /// Decides a request of size `quantity` at `now`. `arrival` is the key's stored value.
     ///
-    /// Within one rate a key never owes more than the tolerance. Where it does, the limits have changed, and what it owes was reckoned at
-    /// another pace: it owes a full bucket of the new ones then.
+    /// Under one rate a key is never further ahead than the tolerance. If it is, the limits have changed, and it counts as one full
+    /// bucket under the new limits.
     func request(_ quantity: Int64, arrival: Int128?, now: Int128, forgives: Bool = true) -> Outcome {
         let full = now + tolerance
         let isForgiven = forgives && arrival.map { $0 > full } ?? false
@@ -85,10 +85,10 @@ enum ThrottleCommands {
         }
         let now = Int128(execution.now.microseconds) * 1000
         let outcome = rate.request(quantity, arrival: arrival, now: now, forgives: !execution.isFirstReleaseEntry)
-        // What is forgiven is noted at once, also when nothing is let through: time counts from here.
+        // Store a dropped excess even if the request is refused, so that time counts from now.
         if outcome.isForgiven || !outcome.isLimited && quantity > 0 {
             guard let value = Int64(exactly: outcome.arrival) else { return execution.reply.error(tooFar) }
-            // Gone as soon as it says no more than an absent key.
+            // The key expires when it is equivalent to an absent one.
             execution.setInteger(key, value, deadline: .at((value + 999_999) / 1_000_000))
             execution.notify(.string, "set", key)
             execution.notify(.generic, "expire", key)
@@ -104,10 +104,10 @@ enum ThrottleCommands {
 
     private static let tooFar: StaticString = "ERR max_burst and period reach too far into the future"
 
-    /// Whole seconds, rounded up: who waits so long waits long enough.
+    /// Whole seconds, rounded up, so that a client never retries too early.
     private static func seconds(_ nanoseconds: Int128) -> Int64 { Int64(clamping: (nanoseconds + 999_999_999) / 1_000_000_000) }
 
-    /// The rate that the arguments ask for, the limit and the quantity. Nil after the error was replied.
+    /// The rate that the arguments ask for, the limit and the quantity. Returns nil after replying with an error.
     private static func rate(_ execution: Execution) -> (rate: CellRate, limit: Int64, quantity: Int64)? {
         let arguments = execution.arguments
         var numbers: [Int64] = []

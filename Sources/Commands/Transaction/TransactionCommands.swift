@@ -1,6 +1,6 @@
 import Database
 
-// The bodies of the commands about transactions. MULTI, EXEC and DISCARD are the node's.
+// Transaction commands. The node answers MULTI, EXEC and DISCARD, and queues the commands in between.
 enum TransactionCommands {
     private static let usual: CommandFlags = [.noScript, .loading, .stale, .fast, .allowBusy]
 

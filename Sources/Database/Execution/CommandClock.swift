@@ -13,7 +13,7 @@ package struct CommandClock {
     /// Whether a read got a time that the log doesn't know about yet.
     package private(set) var hasUnannouncedRead: Bool = false
 
-    /// The name of `nextInLog` in a recorded state.
+    /// The name of `nextInLog` in a serialized state.
     static let recordedName: StaticString = "next-command-time"
 
     /// A script keeps one time from its start to its end.
@@ -47,7 +47,7 @@ package struct CommandClock {
         return true
     }
 
-    /// What a recorded state needs besides its own time: nil once that time has caught up.
+    /// The value that a serialized state must store; nil once the state's own time has caught up.
     func recordedValue(at time: WallTime) -> Int? { nextInLog > time.microseconds ? Int(nextInLog) : nil }
 
     /// Continues the reads of the state that this one replaces.

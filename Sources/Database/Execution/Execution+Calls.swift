@@ -6,10 +6,11 @@ extension Execution {
     package static let nodeSpecificError: StaticString =
         "ERR each node has its own answer to this command, and here all must have the same"
 
-    /// Carries out a command within the one at work: a transaction's, or a script's. The outer one has nothing open and nothing in
-    /// `scratch`, and goes on with its own arguments and reply; a database that was selected within stays selected.
+    /// Executes a command inside the running one, for a transaction or a script. The outer command must have no open value and
+    /// nothing in `scratch`. It gets its arguments and reply back afterwards, but a database that the inner command selects stays
+    /// selected.
     ///
-    /// - Parameter innerMayWait: whether it may wait for data, as the outer one may (KV.ONCE).
+    /// - Parameter innerMayWait: whether the inner command may block (KV.ONCE).
     package func call(
         _ inner: Command, _ words: Arguments.Views, reply innerReply: ReplyWriter, mayWait innerMayWait: Bool = false
     ) {
@@ -40,9 +41,9 @@ extension Execution {
         mayWait = outerMayWait
     }
 
-    // MARK: who looks on
+    // MARK: reporting changes
 
-    /// Notes that a key has changed, was made or removed, for whoever watches it, waits for it or keeps it.
+    /// Reports that a key was changed, created or removed, to watchers, blocked clients and client-side caches.
     @inline(__always)
     package func noteChange(_ key: ByteView) { if isObserved { observeChange(key, database) } }
 
@@ -52,12 +53,12 @@ extension Execution {
         if isObserved, let number = keyspaces.firstIndex(where: { $0 === keyspace }) { observeChange(key, number) }
     }
 
-    /// Notes that all keys of a database are about to go, or to belong to another number.
+    /// Reports that a database is about to be flushed or swapped.
     func noteChange(ofAll keyspace: Keyspace) {
         if isObserved, let number = keyspaces.firstIndex(where: { $0 === keyspace }) { observeChange(ofAll: number) }
     }
 
-    /// Ends an item of the log, or the removal of what expired: what has changed is settled with those who waited for it.
+    /// Called after a log item and after expiry: retries blocked commands and stores which watches broke.
     func settle() {
         if waiters.hasReady { serveWaiters() }
         if observers.contains(.watches) { settleWatches() }

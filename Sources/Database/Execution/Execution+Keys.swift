@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-// What the commands on keys and databases share.
+// Helpers shared by the key and database commands.
 extension Execution {
-    /// The argument at `index` as a 32-bit integer (a C `int`); nil after the error was replied.
+    /// The argument at `index` as a 32-bit integer (a C `int`). Returns nil after replying with an error.
     package func intArgument(_ index: Int, error: StaticString? = nil) -> Int64? {
         let value = parseInteger(arguments[index])
         if let value, value >= Int64(Int32.min), value <= Int64(Int32.max) { return value }
@@ -17,7 +17,7 @@ extension Execution {
         return nil
     }
 
-    /// Moves a key that is there with value and deadline to another name or database, whose old value is dropped.
+    /// Moves an existing key, with its value and expiry time, to another name or database. Replaces any value there.
     package func move(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         noteChange(key)
         keyspace.move(key, to: destination, in: other, stamp: stamp())
@@ -25,7 +25,7 @@ extension Execution {
         noteChange(destination, in: other)
     }
 
-    /// Copies a key that is there with value and deadline to another name or database, whose old value is dropped.
+    /// Copies an existing key, with its value and expiry time, to another name or database. Replaces any value there.
     package func copy(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         guard let entry = keyspace.find(key) else {
             unreachable("only a key that is there is copied")
@@ -44,14 +44,14 @@ extension Execution {
         notify(.generic, "copy_to", destination, in: other)
     }
 
-    /// Whether a word is one that FLUSHALL and its like take.
+    /// Whether an argument is ASYNC or SYNC.
     package static func isFlushMode(_ word: ByteView) -> Bool {
         word.equalsIgnoringCase("async") || word.equalsIgnoringCase("sync")
     }
 
     /// Drops all keys of a database.
     package func flush(_ keyspace: Keyspace) {
-        // Whoever keeps what it has read may also know of keys that they are not there.
+        // A client-side cache may also hold the fact that a key is absent.
         if observers.contains(.caches) { deliveries.changedAll() }
         if keyspace.count == 0 { return }
         _ = stamp()
@@ -60,7 +60,7 @@ extension Execution {
         if memory.limit > 0 && databases.allSatisfy({ $0.count == 0 }) { assumeNoData() }
     }
 
-    /// Swaps two databases for everybody.
+    /// Swaps two databases for all clients.
     package func swapDatabases(_ first: Int, _ second: Int) {
         _ = stamp()
         if first == second { return }
@@ -78,6 +78,6 @@ extension Execution {
     /// Seconds since the key was last used, as far as this node knows.
     package func idleSeconds(_ entry: StoredKey) -> Int64 { Int64(usage.idleSeconds(of: entry, at: observedTime)) }
 
-    /// Replies the lines of a HELP subcommand between Redis's first and last ones.
+    /// Replies to a HELP subcommand, adding Redis's usual first and last lines.
     package func replyHelp(_ name: String, _ lines: [String]) { CommandHelp.reply(name, lines, reply) }
 }

@@ -2,7 +2,7 @@ import Base
 
 // Keys that are removed without a command: by expiry or eviction.
 extension Execution {
-    /// Removes a key whose deadline has come.
+    /// Removes an expired key.
     func expire(_ key: ByteView, in keyspace: Keyspace) {
         changes += 1
         statistics.expiredKeys += 1
@@ -12,7 +12,7 @@ extension Execution {
         check(removed, "only a key that is there expires")
     }
 
-    /// Removes fields of the hash at a key whose deadlines have come, and the key with the last one.
+    /// Removes the expired fields of a hash, and the key if no field is left.
     func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
         guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
             unreachable("only a hash with deadlines has fields that expire")
@@ -25,7 +25,7 @@ extension Execution {
         statistics.expiredFields += UInt64(removed)
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
         changes += 1
-        // Who watches the hash compares the fields that are seen: these were not any more.
+        // A watch compares the visible fields, and these were already invisible.
         let all = observers
         observers.remove(.watches)
         deliveries.byNobody { noteChange(key, in: keyspace) }

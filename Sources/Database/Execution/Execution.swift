@@ -1,13 +1,18 @@
 import Base
 import RESP
 
-/// What a command's body sees and does everything through: its arguments, its reply, the selected database, the time and the
-/// random numbers of its log entry. One instance is reused for all commands of a state machine.
+/// The context of a command's body: its arguments, its reply, the selected database, and the time and random numbers of its log
+/// entry. A state machine reuses one instance for all commands.
+///
+/// References to objects that outlive the command (the command, the selected keyspace, the arguments) are unmanaged, because
+/// counting them took a third of the time of a short command.
+///
+/// A body validates everything first. It either replies with an error and changes nothing, or does all of its work.
 @usableFromInline package final class Execution {
-    /// Databases of a group.
+    /// The number of databases.
     package static let databases = 16
 
-    /// The command's words; the name is at 0, and a subcommand's at 1.
+    /// The command's arguments; the name is at 0, and a subcommand's at 1.
     package internal(set) var arguments: Arguments.Views
     /// Where the reply goes (or is dropped, on nodes that don't have the connection).
     package internal(set) var reply: ReplyWriter
@@ -19,7 +24,7 @@ import RESP
     package let seed: UInt64
     /// Its number.
     @usableFromInline package internal(set) var database = 0
-    /// All databases by number, and behind them the keyspace of the system records.
+    /// All databases by number, and after them the keyspace of the system records.
     package internal(set) var keyspaces: [Keyspace]
     /// The state machine's time: of the entry, or for a read of the last entry applied. What is due by it is gone.
     package internal(set) var now = WallTime(microseconds: 0)
@@ -184,7 +189,7 @@ import RESP
     @inline(__always)
     package var nowMilliseconds: Int64 { now.milliseconds }
 
-    /// Makes a database the selected one.
+    /// Selects a database.
     @inline(__always)
     package func select(_ number: Int) {
         if number == database { return }
@@ -192,20 +197,20 @@ import RESP
         selectAgain()
     }
 
-    /// Looks the selected database up, after databases were swapped.
+    /// Refreshes the selected keyspace after SWAPDB.
     func selectAgain() { selected = Unmanaged.passUnretained(keyspaces[database]) }
 
-    /// The numbered databases, without the system's.
+    /// The numbered databases, without the system keyspace.
     package var databases: ArraySlice<Keyspace> { keyspaces.prefix(Execution.databases) }
 
-    /// Where the system records are.
+    /// The keyspace of the system keys.
     var system: Keyspace { keyspaces[Execution.databases] }
 
     /// The selected database.
     @inline(__always)
     package var keyspace: Keyspace { selected._withUnsafeGuaranteedRef { $0 } }
 
-    /// Ends a command: what it may have changed is settled with open records, and what it has opened goes back to rest.
+    /// Ends a command: publishes its keyspace events, informs open point-in-time views, and closes the values that it opened.
     @inline(__always)
     func endCommand() {
         if !notified.isEmpty { publishEvents() }
@@ -215,7 +220,7 @@ import RESP
 
     // MARK: looking up
 
-    /// The entry of a key that is read. Nil when the key is absent or expired. Counts a hit or a miss.
+    /// Looks up a key for reading. Nil if the key is absent or expired. Counts a hit or a miss.
     @inline(__always)
     package func lookupRead(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }), isAlive(entry) else {
@@ -228,7 +233,7 @@ import RESP
         return entry
     }
 
-    /// Notes that a key is used, whoever asks (TOUCH).
+    /// Records an access to a key, even under CLIENT NO-TOUCH (TOUCH).
     @inline(__always)
     package func noteUse(_ entry: StoredKey) {
         if memory.policy == .noEviction { entry.usage = KeyUsage.second(observedTime) } else { countUse(entry) }
@@ -239,7 +244,7 @@ import RESP
         usage.countRead(entry, in: database, seed: seed, at: observedTime, isLocal: isRead)
     }
 
-    /// As `lookupRead(_:)`, without noting the access (EXISTS, TYPE, TTL, …).
+    /// As `lookupRead(_:)`, without recording the access (EXISTS, TYPE, TTL, …).
     package func lookupUntouched(_ key: ByteView) -> StoredKey? {
         guard let entry = peek(key) else {
             statistics.misses &+= 1
@@ -250,13 +255,13 @@ import RESP
         return entry
     }
 
-    /// The entry of a key, without counting and without noting the access (OBJECT, MEMORY, …).
+    /// Looks up a key without counting a hit or miss and without recording the access (OBJECT, MEMORY, …).
     package func peek(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }), isAlive(entry) else { return nil }
         return entry
     }
 
-    /// The entry of a key that is about to be changed. An expired key is removed.
+    /// Looks up a key that is about to be changed. Removes it if it has expired.
     @inline(__always)
     package func lookupWrite(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }) else { return nil }
@@ -273,7 +278,7 @@ import RESP
         return nil
     }
 
-    /// The entry of a key that a command only reads, also where it stores its result elsewhere and so is carried out in the log.
+    /// Looks up a source key of a command that may run as a read, or through the log because it stores its result.
     package func lookupSource(_ key: ByteView) -> StoredKey? {
         if isRead { return lookupRead(key) }
         if let entry = lookupWrite(key) { return entry }
@@ -281,7 +286,7 @@ import RESP
         return nil
     }
 
-    /// Tells of a key that a command reads and that is absent, where earlier releases said nothing.
+    /// Publishes a `keymiss` event in a place where cluster version 1 did not.
     package func noteMiss(_ key: ByteView) { if clusterVersion >= .second { notify(.missed, "keymiss", key) } }
 
     @inline(never)
@@ -290,21 +295,21 @@ import RESP
         expire(key, in: keyspace)
     }
 
-    /// Whether an entry's deadline is still to come.
+    /// Whether an entry has not expired.
     @inlinable @inline(__always)
     package func isAlive(_ entry: StoredKey) -> Bool { !entry.mayExpire || isStillAlive(entry) }
 
     @usableFromInline func isStillAlive(_ entry: StoredKey) -> Bool {
         if let deadline = entry.deadline, deadline <= now.milliseconds { return false }
         if !entry.hasFieldDeadlines { return true }
-        // From here on the hash shows what is left of it by now.
+        // From here on the hash hides its expired fields.
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         hash.show(at: now.milliseconds)
         return hash.count > 0
     }
 
-    /// Keys that are there, in the selected database. Those that are due wait for the end of an entry to be removed, and are not
-    /// counted; the time it takes is in proportion to them.
+    /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
+    /// removed.
     package func countOfLiving() -> Int {
         var due = keyspace.heap.countDue(by: now.milliseconds)
         keyspace.forEachHash(dueBy: now.milliseconds) { key in
@@ -320,11 +325,11 @@ import RESP
     package enum Found<Value> {
         case value(Value)
         case absent
-        /// The key holds another type; the error is already replied.
+        /// The key holds another type. The error has been replied.
         case wrongType
     }
 
-    /// The collection of a key that is read.
+    /// Opens the collection at a key for reading.
     package func read<Value: CollectionValue>(_ type: Value.Type, at key: ByteView) -> Found<Value> {
         guard let entry = lookupRead(key) else { return .absent }
         if !entry.holds(type.type) {
@@ -334,7 +339,7 @@ import RESP
         return .value(selected._withUnsafeGuaranteedRef { unsafeDowncast($0.open(entry), to: type) })
     }
 
-    /// What the set at a key holds that is read. Valid until the next change; nothing is opened.
+    /// The content of the set at a key, without opening it. Valid until the next change.
     @inline(__always)
     package func readSet(at key: ByteView) -> Found<SetContent> {
         guard let entry = lookupRead(key) else { return .absent }
@@ -345,7 +350,7 @@ import RESP
         return .value(SetContent(of: entry))
     }
 
-    /// How many elements the collection of a key has that is read.
+    /// The number of elements in the collection at a key.
     package func readCount(_ type: ValueType, at key: ByteView) -> Found<Int> {
         guard let entry = lookupRead(key) else { return .absent }
         if !entry.holds(type) {
@@ -355,7 +360,7 @@ import RESP
         return .value(entry.elementCount)
     }
 
-    /// The collection of a key that is about to be changed in place. Call `changed(_:at:)` when it was.
+    /// Opens the collection at a key for changing in place. Call `changed(_:at:)` after a change.
     package func write<Value: CollectionValue>(_ type: Value.Type, at key: ByteView) -> Found<Value> {
         guard let entry = lookupWrite(key) else { return .absent }
         if !entry.holds(type.type) {
@@ -370,9 +375,8 @@ import RESP
         return .value(value)
     }
 
-    /// Lets `body` change the collection of a key in place, notes that it did where it answers true, and deletes the key when nothing
-    /// is left in it. False where the key is absent. As `write(_:at:)` and `changed(_:at:)`, but no reference is counted, as nobody
-    /// keeps the collection: that was a fifth of a short command.
+    /// Combines `write(_:at:)` and `changed(_:at:)` without reference counting, which took a fifth of a short command. `body`
+    /// returns whether it changed the collection. The key is deleted if it becomes empty. Returns false if the key is absent.
     @inline(__always)
     package func change<Value: CollectionValue>(_ type: Value.Type, at key: ByteView, _ body: (Value) -> Bool) -> Bool {
         guard let entry = lookupWrite(key) else { return false }
@@ -407,7 +411,7 @@ import RESP
         reply.error("WRONGTYPE Operation against a key holding the wrong kind of value")
     }
 
-    /// Replies Redis's general error about words in the wrong place.
+    /// Replies with Redis's generic syntax error.
     package func syntaxError() { reply.error("ERR syntax error") }
 
     /// Replies that an argument is not an integer.
@@ -416,15 +420,15 @@ import RESP
     /// Replies that an argument or a value is not a floating-point number.
     package func notFloat() { reply.error("ERR value is not a valid float") }
 
-    /// Replies that a time to live or a deadline is out of range.
+    /// Replies that a TTL or expiry time is out of range.
     package func invalidExpireTime() { reply.error(text: "ERR invalid expire time in '\(command.fullName)' command") }
 
-    /// Replies the error for a wrong number of arguments, for commands that find it out themselves.
+    /// Replies with the error for a wrong number of arguments, where the arity alone can't detect it.
     package func wrongArgumentCount() { CommandTable.wrongArgumentCount(command, reply) }
 
     // MARK: changing
 
-    /// Counts a change and says what to note with it.
+    /// Counts a change and returns the version and usage to store with it.
     @inline(__always)
     func stamp() -> ChangeStamp {
         check(!isRead, "a read changes nothing")
@@ -432,10 +436,10 @@ import RESP
         return ChangeStamp(version: changes, usage: usageStamp)
     }
 
-    /// What `stamp` said last.
+    /// The last result of `stamp`.
     private var lastStamp: ChangeStamp { ChangeStamp(version: changes, usage: usageStamp) }
 
-    /// Sets a string, whatever was there.
+    /// Sets a string, replacing any value.
     @inline(__always)
     package func setString(
         _ key: ByteView, _ value: ByteView, form: StringForm = .encoded, deadline: DeadlineChange = .none
@@ -449,7 +453,7 @@ import RESP
     /// The plain form for SET and MSET. Default arguments would each cost a call from another module.
     package func setString(_ key: ByteView, _ value: ByteView) { setString(key, value, form: .encoded, deadline: .none) }
 
-    /// Sets a string of `byteCount` bytes, all of which `fill` writes. What was there may be read meanwhile.
+    /// Sets a string of `byteCount` bytes, all of which `fill` writes. `fill` may read the old value.
     package func setString(_ key: ByteView, byteCount: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Void) {
         notifySetting(key)
         keyspace.setString(key, byteCount: byteCount, stamp: stamp(), fill)
@@ -464,7 +468,7 @@ import RESP
         noteChange(key)
     }
 
-    /// Sets a collection, whatever was there.
+    /// Sets a collection, replacing any value.
     package func setCollection(_ key: ByteView, _ value: CollectionValue, deadline: DeadlineChange = .none) {
         notifySetting(key)
         charge(bytes: 4 * MemoryBudget.overheadBytes)
@@ -472,7 +476,7 @@ import RESP
         noteChange(key)
     }
 
-    /// Notes that a collection has changed itself in place; deletes the key when nothing is left in it.
+    /// Records that a collection was changed in place. Deletes the key if the collection is empty.
     package func changed(_ value: CollectionValue, at key: ByteView) {
         guard let entry = value.entry else {
             unreachable("a changed collection is in the keyspace")
@@ -489,8 +493,7 @@ import RESP
         noteChange(key)
     }
 
-    /// Notes that a collection has changed what belongs to it without being its content (the groups of a stream), which WATCH
-    /// does not see.
+    /// Records a change to a collection's metadata (the consumer groups of a stream). WATCH does not see it.
     package func changedAside(_ value: CollectionValue, at key: ByteView) {
         guard let entry = value.entry, entry.key.equals(key) else {
             unreachable("a changed collection is in the keyspace")
@@ -499,13 +502,13 @@ import RESP
         selected._withUnsafeGuaranteedRef { $0.changedAside(entry, value, stamp: stamp) }
     }
 
-    /// As `changed(_:at:)`, after deadlines of a hash's fields were set or dropped.
+    /// As `changed(_:at:)`, after expiry times of hash fields were set or removed.
     package func fieldDeadlinesChanged(_ hash: HashValue, at key: ByteView) {
         if let entry = hash.entry { keyspace.fieldDeadlinesChanged(entry) }
         changed(hash, at: key)
     }
 
-    /// Deletes a key. False when it was not there (or was expired).
+    /// Deletes a key. False if it was absent or expired.
     @discardableResult
     package func delete(_ key: ByteView) -> Bool {
         guard let entry = lookupWrite(key) else { return false }
@@ -516,18 +519,17 @@ import RESP
         return keyspace.remove(key)
     }
 
-    /// Sets or drops the deadline (milliseconds since 1970) of a key that is there.
+    /// Sets or removes the expiry time (milliseconds since 1970) of an existing key.
     package func setDeadline(_ key: ByteView, _ deadline: Int64?) {
         keyspace.setDeadline(key, deadline, stamp: stamp())
         noteChange(key)
     }
 
-    /// Makes a string `byteCount` bytes long, keeping its front and deadline, and returns its bytes to be written to; new bytes are
-    /// zero. The key holds a string that is alive, or is absent (`lookupWrite` said so). Valid until the next change.
+    /// Resizes a string to `byteCount` bytes, keeping its prefix and expiry time, and returns its bytes for writing. New bytes
+    /// are zero. The key must be absent or hold an unexpired string. The result is valid until the next change.
     ///
-    /// - Parameters:
-    ///   - entry: what `lookupWrite` found, where nothing was changed since.
-    ///   - isChange: false where the string will be as it was, in another form.
+    /// - Parameter entry: the result of `lookupWrite`, with no change since.
+    /// - Parameter isChange: false if only the encoding changes.
     package func mutableString(
         _ key: ByteView, entry: StoredKey?, byteCount: Int, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
@@ -541,7 +543,7 @@ import RESP
         return keyspace.mutableString(key, byteCount: byteCount, stamp: entry == nil ? stamp() : lastStamp)
     }
 
-    /// The database of a number, or nil.
+    /// The database with this number, or nil.
     package func keyspace(at number: Int64) -> Keyspace? {
         number >= 0 && number < Int64(Execution.databases) ? keyspaces[Int(number)] : nil
     }
@@ -559,7 +561,7 @@ import RESP
         return scratch.view
     }
 
-    /// Replies a string entry as a bulk string.
+    /// Replies with a string entry as a bulk string.
     @inline(__always)
     package func replyString(_ entry: StoredKey) {
         if let integer = entry.integer { reply.bulk(decimal: integer) } else { reply.bulk(entry.bytes) }

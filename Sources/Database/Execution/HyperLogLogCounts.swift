@@ -1,5 +1,4 @@
-/// The counts of HyperLogLogs that this node has lately worked out, by the version of the value, which no other value has. Not
-/// replicated.
+/// A cache of recent PFCOUNT results, keyed by the value's version, which is unique. Not replicated.
 package struct HyperLogLogCounts {
     private static let places = 256
     private var versions = [UInt64](repeating: 0, count: places)
