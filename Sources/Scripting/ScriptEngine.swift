@@ -234,7 +234,7 @@ final class ScriptEngine {
         check(isAtWork, "a run goes on that has begun")
         if execution.scriptSlice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
-            execution.isSuspended = true
+            execution.suspend()
             return
         }
         let isRead = execution.isRead
@@ -249,7 +249,7 @@ final class ScriptEngine {
                 case .goesOn: break
                 case .ends: return endForUser(execution, willReply)
                 case .waits:
-                    execution.isSuspended = true
+                    execution.suspend()
                     return
                 }
             }
@@ -262,7 +262,7 @@ final class ScriptEngine {
                 // same out-of-memory decision.
                 if engine.instructionsUsed > allowed && !engine.isCollecting { continue }
                 if execution.scriptSlice > 0 { continue }
-                execution.isSuspended = true
+                execution.suspend()
                 return
             }
             willReply()

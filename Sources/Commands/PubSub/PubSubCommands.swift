@@ -113,7 +113,9 @@ enum PubSubCommands {
         if refuses(execution, kind, 1..<arguments.count) { return }
         var missed: [MissedMessages] = []
         for index in 1..<arguments.count {
-            if execution.listen(kind, arguments[index], client), let one = execution.takeUp(kind, arguments[index], client) {
+            if execution.listen(kind, arguments[index], client),
+                let one = execution.resumeSubscription(kind, arguments[index], client)
+            {
                 missed.append(one)
             }
             confirm(execution, word, arguments[index], kind)
@@ -143,7 +145,7 @@ enum PubSubCommands {
         }
         if refuses(execution, .channel, 1..<2) { return }
         // An explicit offset takes precedence over the position stored for the client's name.
-        if execution.listen(.channel, name, client) { _ = execution.takeUp(.channel, name, client) }
+        if execution.listen(.channel, name, client) { _ = execution.resumeSubscription(.channel, name, client) }
         let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: client))
         reply.push(4)
         reply.bulk("subscribe")

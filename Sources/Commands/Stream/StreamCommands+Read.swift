@@ -51,7 +51,7 @@ extension StreamCommands {
     private static func xreadgroup(_ execution: Execution) {
         guard let request = StreamReadRequest.parse(execution, inGroup: true), let names = request.group else { return }
         // A blocked consumer is recorded only on its first attempt.
-        if execution.isTriedAgain && !hasNews(execution, request, group: names) { return wait(execution, request) }
+        if execution.isRetry && !hasNews(execution, request, group: names) { return wait(execution, request) }
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
         var streams = 0

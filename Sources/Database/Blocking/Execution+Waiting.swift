@@ -34,15 +34,15 @@ extension Execution {
 
     /// Whether what the command at work takes out is for a client that may be gone before it has it (`handOver`). What is carried out once is
     /// kept for whoever asks again.
-    var handsOver: Bool { (mayWait || isTriedAgain) && !isOnceAtWork }
+    var handsOver: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceAtWork }
 
     /// Ends a command that found no data: its client waits, or goes on to.
     ///
     /// - Parameter replyNothing: the reply where nobody may wait, in a transaction or a script.
     package func awaitData(_ wish: Wish, _ replyNothing: (ReplyWriter) -> Void = { $0.nullArray() }) {
-        if isTriedAgain {
-            waitsOn = true
-        } else if mayWait {
+        if blocking.isRetry {
+            blocking.block()
+        } else if blocking.mayBlock {
             beginWaiting(wish)
         } else {
             replyNothing(reply)
@@ -79,11 +79,10 @@ extension Execution {
         check(!isRead && waiters.waiter(of: item.client) == nil, "a client waits with one command, which is in the log")
         check(command.flags.contains(.blocking), "only a command that is known to wait does")
         let words = arguments
-        let record = waitingWords
-        record.removeAll()
+        let record = systemKeys.emptyBuffer(for: .waiter)
         WaiterRecord(
             client: item.client, item: item.number, database: database, version: item.version, type: wish.type,
-            needsKey: wish.needsKey, keys: wish.keys, once: onceAtWork, user: item.user
+            needsKey: wish.needsKey, keys: wish.keys, once: onceCapture.running, user: item.user
         ).append(to: record)
         RecordedWords.append(count: words.count, to: record)
         for index in 0..<words.count {
@@ -98,7 +97,7 @@ extension Execution {
         let deadline = wish.timeout == 0 ? nil : nowMilliseconds + wish.timeout
         setRecord(.waiter, sequenceKey(sequence), record.view, deadline: deadline)
         index(sequence: sequence, record.view, deadline: deadline)
-        isWaiting = true
+        blocking.block()
     }
 
     private func objectionToWaiting(keys: Int, bytes: Int) -> String? {
@@ -139,10 +138,10 @@ extension Execution {
     /// Tries the commands again whose keys have changed.
     @inline(never)
     func serveWaiters() {
-        let (outerItem, outerDatabase, outerHandover) = (item, database, handover)
+        let (outerItem, outerDatabase, outerHandover) = (item, database, blocking.handover)
         while let line = waiters.takeReady() { serve(line) }
         item = outerItem
-        handover = outerHandover
+        blocking.handover = outerHandover
         select(outerDatabase)
         observersChanged()
     }
@@ -172,9 +171,9 @@ extension Execution {
         guard let record = record(.waiter, sequenceKey(waiter.sequence)) else {
             unreachable("who waits has a record")
         }
-        waitingWords.removeAll()
-        waitingWords.append(record)
-        var reader = ByteReader(waitingWords.view)
+        let copy: ByteBuffer = systemKeys.emptyBuffer(for: .waiter)
+        copy.append(record)
+        var reader = ByteReader(copy.view)
         guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: waitingArguments) else {
             unreachable("the record of a waiting command can be read")
         }
@@ -184,10 +183,9 @@ extension Execution {
         if checksRights && refuses(waiter) { return true }
         select(waiter.database)
         statistics.waitersTried += 1
-        (isTriedAgain, waitsOn) = (true, false)
+        blocking.beginRetry()
         carryOutAgain(waiter)
-        isTriedAgain = false
-        if waitsOn { return false }
+        if !blocking.endRetry() { return false }
         forget(waiter)
         if let once = waiter.once { answerOthers(with: once) }
         return true
@@ -203,11 +201,11 @@ extension Execution {
             }
         }
         deliveries.reply(to: waiter.client, version: waiter.version) { writer in
-            handover = 0
+            blocking.handover = 0
             if let id = waiter.once { once(id, writer, carryOut) } else { carryOut(writer) }
-            return handover
+            return blocking.handover
         }
-        handover = 0
+        blocking.handover = 0
     }
 
     /// Ends a wait without data.

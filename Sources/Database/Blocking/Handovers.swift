@@ -11,8 +11,7 @@ extension Execution {
     ///
     /// - Parameter commands: how many; each is written with `RecordedWords`. If the first changes nothing, the others are left out.
     private func handOver(commands: Int, _ write: (ByteBuffer) -> Void) {
-        let record = handoverWords
-        record.removeAll()
+        let record = systemKeys.emptyBuffer(for: .handover)
         item.client.append(to: record)
         record.append(integer: entryIndex.rawValue)
         record.append(byte: UInt8(database))
@@ -21,7 +20,7 @@ extension Execution {
         let sequence = changes + 1
         setRecord(.handover, sequenceKey(sequence), record.view)
         handovers.add(sequence, of: item.client)
-        handover = sequence
+        blocking.handover = sequence
     }
 
     /// `count` elements are about to be popped from an end of a list.
@@ -134,9 +133,9 @@ extension Execution {
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil else {
                 unreachable("the record of a handover can be read")
             }
-            handoverWords.removeAll()
-            handoverWords.append(record)
-            if change(reader.offset, handoverWords) { setRecord(.handover, sequenceKey(sequence), handoverWords.view) }
+            let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
+            copy.append(record)
+            if change(reader.offset, copy) { setRecord(.handover, sequenceKey(sequence), copy.view) }
         }
     }
 
@@ -160,15 +159,15 @@ extension Execution {
             let commands = reader.integer(UInt8.self)
         else { unreachable("the record of a handover can be read") }
         if index <= entry.rawValue { return }
-        handoverWords.removeAll()
-        handoverWords.append(record.dropFirst(reader.offset))
+        let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
+        copy.append(record.dropFirst(reader.offset))
         handovers.remove(sequence, of: client)
         removeRecord(.handover, sequenceKey(sequence))
         item.owner = client.owner
         item.incarnation = client.incarnation
         item.connection = client.connection
         select(Int(database))
-        reader = ByteReader(handoverWords.view)
+        reader = ByteReader(copy.view)
         let answer = ByteBuffer(capacity: 64)
         for _ in 0..<commands {
             guard RecordedWords.read(&reader, into: waitingArguments),

@@ -15,11 +15,11 @@ extension Execution {
         _ inner: Command, _ words: Arguments.Views, reply innerReply: ReplyWriter, mayWait innerMayWait: Bool = false
     ) {
         let outerCommand = Unmanaged.passUnretained(command)
-        let (outerArguments, outerReply, outerMayWait) = (arguments, reply, mayWait)
+        let (outerArguments, outerReply, outerMayWait) = (arguments, reply, blocking.mayBlock)
         command = inner
         arguments = words
         reply = innerReply
-        mayWait = innerMayWait
+        blocking.mayBlock = innerMayWait
         charge(inner, words)
         inner.body?(self)
         if isSuspended {
@@ -38,7 +38,7 @@ extension Execution {
         outer._withUnsafeGuaranteedRef { command = $0 }
         arguments = words
         reply = outerReply
-        mayWait = outerMayWait
+        blocking.mayBlock = outerMayWait
     }
 
     // MARK: reporting changes

@@ -12,156 +12,116 @@ import RESP
     /// The number of databases.
     package static let databases = 16
 
-    /// The command's arguments; the name is at 0, and a subcommand's at 1.
+    // MARK: the running command
+
+    /// The name is at index 0, and a subcommand's name at 1.
     package internal(set) var arguments: Arguments.Views
-    /// Where the reply goes (or is dropped, on nodes that don't have the connection).
+    /// Discards everything on nodes that don't have the client's connection.
     package internal(set) var reply: ReplyWriter
-    /// The command that is carried out.
     package internal(set) unowned(unsafe) var command: Command
-    /// The selected database.
-    private var selected: Unmanaged<Keyspace>
-    /// The seed of all hashes.
-    package let seed: UInt64
-    /// Its number.
+    /// The number of the selected database, and its keyspace.
     @usableFromInline package internal(set) var database = 0
-    /// All databases by number, and after them the keyspace of the system records.
-    package internal(set) var keyspaces: [Keyspace]
-    /// The state machine's time: of the entry, or for a read of the last entry applied. What is due by it is gone.
+    private var selected: Unmanaged<Keyspace>
+    /// The log item being executed.
+    package internal(set) var item = StateMachine.Item()
+    /// The index and `CommandBatch` format of its entry.
+    package var entryIndex = LogIndex.zero
+    var entryFormat: UInt8 = CommandBatch.version
+    /// Whether the command runs outside the log, and so may only read.
+    package internal(set) var isRead = false
+    /// Whether a read counts as an access to its keys; false under CLIENT NO-TOUCH. Not replicated.
+    package var notesUse = true
+    /// The time of the entry or, for a read, of the last entry applied. It decides which keys have expired.
     package internal(set) var now = WallTime(microseconds: 0)
-    /// The time that remaining lifetimes are reckoned from: `now`, or later for a read.
+    /// The time that TTLs are counted from: `now`, or later for a read.
     package var observedTime = WallTime(microseconds: 0)
     /// The time that TIME reports.
     package var clock: CommandClock = CommandClock()
-    /// Random numbers of the entry's seed (for a read: of the reading node's).
+    /// Seeded by the log entry or, for a read, by the reading node.
     package var random = RandomGenerator(seed: 0)
-    /// When collections leave their small form: configuration that is part of the replicated state.
+    /// For the decimal text of numbers and other short-lived bytes.
+    package let scratch = ByteBuffer()
+
+    // MARK: data
+
+    /// The seed of all hashes.
+    package let seed: UInt64
+    /// All databases by number, followed by the keyspace of the system keys.
+    package internal(set) var keyspaces: [Keyspace]
+    /// The number of changes to keys since the cluster began, which is also the newest key version.
+    package internal(set) var changes: UInt64 = 0
+    /// The consumers of key changes (`noteChange`).
+    var observers: Observers = []
+    var audit: ChangeAudit?
+    /// The lazy-free queue.
+    package let graveyard = Graveyard()
+    /// The small collections that the running command has opened.
+    let open = OpenValues()
+    /// The open point-in-time views of the state.
+    let records = OpenRecords()
+    /// The same two without reference counting, for the end of every command.
+    private let openReference: Unmanaged<OpenValues>
+    private let recordsReference: Unmanaged<OpenRecords>
+    let systemKeys: SystemKeyEncoder = SystemKeyEncoder()
+
+    // MARK: replicated configuration
+
+    package internal(set) var clusterVersion = ClusterVersion.newest
+    /// The commands of that version.
+    package internal(set) var table: CommandTable
+    /// The sizes at which collections leave their compact encoding.
     package var limits = CollectionLimits()
-    /// `maxmemory` and eviction, and how much the data may still grow. Replicated.
+    /// `maxmemory` and the eviction policy.
     package internal(set) var memory: MemoryParameters = MemoryParameters() {
         didSet { usage.follow(memory) }
     }
-    package internal(set) var budget: MemoryBudget = MemoryBudget()
-    /// Whether the running script has `allow-oom` or has written already.
-    var scriptIgnoresMaxmemory: Bool = false
-    /// What the calls of the running script keep in memory until it ends.
-    var scriptHeldBytes: Int = 0
-    /// Commands refused with `OOM`. Unlike `statistics`, no client resets it.
-    var memoryRefusalCount: UInt64 = 0
-    /// How many of `changes` only cached a script. Meaningful only as a difference within one item.
-    var scriptCacheChanges: UInt64 = 0
-    package let usage: KeyUsage = KeyUsage()
-    /// Whether only reading is allowed.
-    package internal(set) var isRead = false
-    /// Whether a read notes that the key is used; not for a connection that said CLIENT NO-TOUCH. The node's own.
-    package var notesUse = true
-    /// Changes made to keys since the state began; the newest key version.
-    package internal(set) var changes: UInt64 = 0
-    /// This node's figures for INFO.
-    package var statistics = DatabaseStatistics()
-    /// Whether the end of an entry removes keys that are due (DEBUG SET-ACTIVE-EXPIRE). Replicated.
+    /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package var removesExpiredKeys = true
-    /// The item of the log that is carried out.
-    package internal(set) var item = StateMachine.Item()
-    /// Whether the command at work may wait for data: not within another one, and not when it is tried again.
-    var mayWait = false
-    /// Whether the command that was carried out last waits.
-    var isWaiting = false
-    /// Who is to hear of changed keys (`noteChange`).
-    var observers: Observers = []
-    @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
-    var audit: ChangeAudit?
-    /// The entry of the log that is carried out.
-    package var entryIndex = LogIndex.zero
-    /// Its `CommandBatch` format.
-    var entryFormat: UInt8 = CommandBatch.version
-    /// Who waits for data.
-    package let waiters: WaitingLines
-    /// What was taken out for clients that have not got it yet.
-    let handovers = Handovers()
-    /// A command that waits is tried again; whether it found nothing.
-    package var isTriedAgain = false
-    var waitsOn = false
-    /// The number of what the command that was carried out last hands over to its client; 0 for nothing.
-    var handover: UInt64 = 0
-    /// Words of the waiting command at work, and of a handover.
-    let waitingWords = ByteBuffer(capacity: 256)
-    let waitingArguments = Arguments()
-    let handoverWords = ByteBuffer(capacity: 256)
-    /// Which keys clients watch.
-    let watches: WatchTable
-    /// The key of a watch's record.
-    let watchName = ByteBuffer(capacity: 64)
-    /// The replies that KV.ONCE repeats.
-    var onceWindow = OnceWindow()
-    var userOnceWindows: UserOnceWindows = UserOnceWindows()
-    var onceLimits = OnceLimits()
-    /// Words and reply of the command that is carried out once.
-    let onceArguments = Arguments()
-    let onceReply = ByteBuffer(capacity: 64)
-    var onceForm = OnceForm.shaped
-    var onceAtWork: OnceID?
-    var isOnceAtWork: Bool { onceAtWork != nil }
-    /// Which keyspace events are wanted (`notify-keyspace-events`). Replicated.
+    /// `notify-keyspace-events`.
     @usableFromInline package var notified: KeyspaceEventKinds = []
-    /// Those of the command at work.
+    package var scriptLimits = ScriptLimits()
+    package var historyLimits = HistoryLimits()
+    /// The patterns of channels whose messages bypass the log.
+    var volatilePatterns: [[UInt8]] = []
+    /// The master names under which Sentinel clients find the cluster.
+    var sentinelNames = SentinelNames.first
+
+    // MARK: components
+
+    package var access: AccessState
+    package internal(set) var budget: MemoryBudget = MemoryBudget()
+    package let usage: KeyUsage = KeyUsage()
+    /// The keyspace events of the running command.
     @usableFromInline package let events = KeyspaceEvents()
-    /// Scripts that EVALSHA finds, and what runs them.
+    /// Replies and messages for clients other than the one whose command is running.
+    package let deliveries = Deliveries()
+    let watches: WatchTable
+    let onceReplies: OnceReplyStore = OnceReplyStore()
+    var onceCapture: OnceCapture = OnceCapture()
+    package var hyperLogLogCounts = HyperLogLogCounts()
+    package var statistics = DatabaseStatistics()
+
+    // Blocking commands.
+    package let waiters: WaitingLines
+    let handovers = Handovers()
+    var blocking: BlockingState = BlockingState()
+    /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
+    let waitingArguments = Arguments()
+
+    // Pub/sub.
+    package var subscriptions: SubscriptionIndex
+    var history: MessageHistory
+    let namedSubscribers: NamedSubscribers = NamedSubscribers()
+
+    // Scripts.
     package var scripts = ScriptShelf()
     package internal(set) var scriptRunner: (any ScriptRunner)?
-    /// What a script may take. Replicated.
-    package var scriptLimits = ScriptLimits()
-    /// Instructions that scripts may go on for before they are suspended. The node's own: no result depends on it.
+    /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
     package var scriptSlice = Int.max
     package var scriptMeter = ScriptMeter()
-    /// What the log says of the script at work.
     package var scriptOrders = ScriptOrders()
-    /// A script stands still in the middle of its work, and with it all that follows it, innermost first.
-    package var isSuspended = false
-    var continuations: [() -> Void] = []
-    /// What other clients are to be told.
-    package let deliveries = Deliveries()
-    /// Who listens to what.
-    package var subscriptions: SubscriptionIndex
-    /// Which messages are kept for subscribers that come back.
-    var history: MessageHistory
-    /// Replicated.
-    package var historyLimits = HistoryLimits()
-    let historyRecord = ByteBuffer(capacity: 64)
-    /// Who can come back, where those who are gone have been, and what the runs with such clients have got.
-    var listenerNames = ListenerNames()
-    var namedSubscriptions: NamedSubscriptions = NamedSubscriptions()
-    var departureCount = 0
-    var listeningRuns: [NodeID: ListeningRun] = [:]
-    let returnName = ByteBuffer(capacity: 64)
-    /// Which channels' messages do not go through the log. Replicated.
-    var volatilePatterns: [[UInt8]] = []
-    /// By which names clients of Sentinel know the cluster.
-    var sentinelNames = SentinelNames.first
-    package var access: AccessState
-    /// The key of the subscription's record that is looked for.
-    let subscriptionName = ByteBuffer(capacity: 64)
-    /// The key of the system record that is looked for.
-    let recordName = ByteBuffer(capacity: 64)
-    let sequenceName = ByteBuffer(capacity: 16)
-    /// Counts of HyperLogLogs that this node need not work out again. Not replicated.
-    package var hyperLogLogCounts = HyperLogLogCounts()
-    /// For texts of numbers and other short-lived bytes.
-    package let scratch = ByteBuffer()
-    /// The table that commands were resolved with.
-    package internal(set) var table: CommandTable
-    /// By which rules the log is carried out.
-    package internal(set) var clusterVersion = ClusterVersion.newest
-    /// Before the first command.
-    private let noArguments = Arguments()
-    /// What was dropped and is freed in steps.
-    package let graveyard = Graveyard()
-    /// Small collections that the command at work has opened.
-    let open = OpenValues()
-    /// Records of the state that are open.
-    let records = OpenRecords()
-    /// The same two, for the end of every command, where they are not counted.
-    private let openReference: Unmanaged<OpenValues>
-    private let recordsReference: Unmanaged<OpenRecords>
+    var scriptMemory: ScriptMemory = ScriptMemory()
+    var suspension: Suspension = Suspension()
 
     init(seed: UInt64, table: CommandTable) {
         var keyspaces: [Keyspace] = []
@@ -180,10 +140,21 @@ import RESP
         access = AccessState(table)
         watches = WatchTable(seed: seed)
         selected = Unmanaged.passUnretained(keyspaces[0])
-        arguments = noArguments.views
+        arguments = waitingArguments.views
         reply = ReplyWriter(scratch, discards: true)
         command = table.commands[0]
     }
+
+    @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
+    /// Whether the running command is part of a KV.ONCE.
+    var isOnceAtWork: Bool { onceCapture.running != nil }
+    /// Whether the running command is the retry of a blocked one.
+    package var isRetry: Bool { blocking.isRetry }
+    /// Whether a script is suspended, and with it the command that runs it.
+    @inline(__always) package var isSuspended: Bool { suspension.isSuspended }
+
+    /// Suspends the running command. Its callers leave their remaining work with `whenOver`.
+    package func suspend() { suspension.suspend() }
 
     /// `now` in milliseconds since 1970.
     @inline(__always)

@@ -35,7 +35,7 @@ extension Execution {
 
     /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). False after `OOM` was replied.
     package func admitsGrowth() -> Bool {
-        if !budget.isExhausted || isInScript && scriptIgnoresMaxmemory { return true }
+        if !budget.isExhausted || isInScript && scriptMemory.ignoresMaxmemory { return true }
         return !refuse(budget.refusal, reply)
     }
 
@@ -72,7 +72,7 @@ extension Execution {
     @discardableResult
     func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
         statistics.memoryRefusals += 1
-        memoryRefusalCount += 1
+        onceCapture.noteMemoryRefusal()
         reply.error(text: error)
         return true
     }
@@ -103,8 +103,7 @@ extension Execution {
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
     /// its first write.
     package func admitsScript(declaring flags: ScriptFlags?) -> Bool {
-        scriptHeldBytes = 0
-        scriptIgnoresMaxmemory = flags?.contains(.allowOOM) == true
+        scriptMemory.begin(allowsOOM: flags?.contains(.allowOOM) == true)
         guard !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return true }
         return !refuse(budget.refusal, reply)
     }
@@ -114,16 +113,16 @@ extension Execution {
     package func admits(_ command: Command, _ words: Arguments.Views, inScriptThatWrote hasWritten: Bool, _ reply: ReplyWriter)
         -> Bool
     {
-        if hasWritten { scriptIgnoresMaxmemory = true }
+        if hasWritten { scriptMemory.noteWrite() }
         // A note of each call, and each message, waits in memory until the script has ended (`Deliveries`).
-        scriptHeldBytes &+= 2 * MemoryBudget.overheadBytes
-        if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptHeldBytes += words[index].count } }
-        if scriptHeldBytes > budget.workBytes {
-            return !refuse(workError(needed: scriptHeldBytes, available: budget.workBytes), reply)
+        scriptMemory.hold(bytes: 2 * MemoryBudget.overheadBytes)
+        if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptMemory.hold(bytes: words[index].count) } }
+        if scriptMemory.heldBytes > budget.workBytes {
+            return !refuse(workError(needed: scriptMemory.heldBytes, available: budget.workBytes), reply)
         }
         if command.growthFactor == 0 { return true }
         let cost: Int = cost(of: command, words)
-        if !scriptIgnoresMaxmemory { return !refuses(command, cost: cost, reply) }
+        if !scriptMemory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
         return !refuse(budget.scriptError, reply)
     }
@@ -136,7 +135,7 @@ extension Execution {
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
         let maxmemory: Int =
-            memory.limit == 0 || isInScript && scriptIgnoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
+            memory.limit == 0 || isInScript && scriptMemory.ignoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
         let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + Execution.overdraftBytes))
         return max(small, min(maxmemory, budget.nodeRemaining))
     }

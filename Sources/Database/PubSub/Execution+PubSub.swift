@@ -23,7 +23,8 @@ extension Execution {
         check(!isRead, "a read publishes nothing")
         let receivers = subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // There are as many events as changes: they are kept where anybody listens, or may come back to it.
-        if !historyLimits.isOff && (!isEvent || receivers > 0 || departureCount > 0 || hasAbsentListeners(channel))
+        if !historyLimits.isOff
+            && (!isEvent || receivers > 0 || namedSubscribers.departureCount > 0 || hasAbsentListeners(channel))
             && !isVolatile(channel)
         {
             keep(isShard ? .shard : .channel, channel, message)
@@ -64,10 +65,10 @@ extension Execution {
     /// Lets a client listen; false where it does already.
     package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !subscriptions.add(kind, name, client) { return false }
-        if listenerNames.name(of: client) == nil {
-            setRecord(.subscription, subscriptionKey(kind, name, client), .empty)
+        if namedSubscribers.name(of: client) == nil {
+            setRecord(.subscription, systemKeys.subscription(kind, name, client), .empty)
         } else {
-            setCompleteSince(kind, name, client, changes)
+            namedSubscribers.setCompleteSince(kind, name, client, changes, self)
         }
         return true
     }
@@ -75,9 +76,9 @@ extension Execution {
     /// Lets a client listen no more; false where it does not.
     @discardableResult
     package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
-        if let member = namedSubscription(kind, name, client) { namedSubscriptions.remove(member) }
+        namedSubscribers.unindex(kind, name, client, self)
         if !subscriptions.remove(kind, name, client) { return false }
-        let removed = removeRecord(.subscription, subscriptionKey(kind, name, client))
+        let removed = removeRecord(.subscription, systemKeys.subscription(kind, name, client))
         check(removed, "a subscription has its record")
         return true
     }
@@ -88,14 +89,6 @@ extension Execution {
         for kind in TopicKind.allCases {
             for name in subscriptions.names(of: client, kind) { name.withView { _ = stopListening(kind, $0, client) } }
         }
-    }
-
-    func subscriptionKey(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> ByteView {
-        subscriptionName.removeAll()
-        subscriptionName.append(byte: kind.rawValue)
-        client.append(to: subscriptionName)
-        subscriptionName.append(name)
-        return subscriptionName.view
     }
 }
 

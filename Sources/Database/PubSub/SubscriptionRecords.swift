@@ -25,11 +25,11 @@ struct SubscriptionRecords: SystemTable {
 
     /// Its name goes, too, and where it was is noted.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
-        execution.listenerGone(client, after: sequence)
+        execution.namedSubscribers.clientGone(client, after: sequence, execution)
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
-        execution.listenersGone(of: owner, before: incarnation)
+        execution.namedSubscribers.clientsGone(of: owner, before: incarnation, execution)
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {

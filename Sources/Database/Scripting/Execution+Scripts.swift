@@ -96,7 +96,7 @@ extension Execution {
                 "ERR the scripts would have more than \(ScriptShelf.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
         }
         let before: UInt64 = changes
-        defer { scriptCacheChanges += changes - before }
+        defer { onceCapture.noteScriptCached(changes: changes - before) }
         if known != nil { forgetScript(hash) }
         let value = ByteBuffer(capacity: source.count + ScriptShelf.headBytes)
         value.append(byte: isLoaded ? 1 : 0)

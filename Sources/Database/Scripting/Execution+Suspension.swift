@@ -28,15 +28,12 @@ package struct ScriptLimits: Equatable {
 // may run a script looks at `isSuspended` behind it, and leaves what is still to be done as a continuation.
 extension Execution {
     /// Has something done when the suspended script is over, behind what was said before.
-    package func whenOver(_ rest: @escaping () -> Void) {
-        check(isSuspended, "only behind a suspended script something is left to be done")
-        continuations.append(rest)
-    }
+    package func whenOver(_ rest: @escaping () -> Void) { suspension.append(rest) }
 
     /// Does the rest of a command now, or in the next slice where compiling has used this one up. It is then suspended with no script at work.
     package func withinSlice(_ rest: @escaping () -> Void) {
         if scriptSlice > 0 { return rest() }
-        isSuspended = true
+        suspend()
         whenOver(rest)
     }
 
@@ -54,7 +51,7 @@ extension Execution {
     /// - Parameter willReply: called before the script replies, if it is over.
     func goOn(_ willReply: () -> Void) {
         guard isSuspended, let scriptRunner else { unreachable("what goes on was suspended") }
-        isSuspended = false
+        suspension.resume()
         scriptMeter.willWork?()
         if scriptRunner.isAtWork { scriptRunner.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
@@ -63,17 +60,18 @@ extension Execution {
     /// Ends the suspended script with an error, and goes on with all that follows it.
     func endSuspended(_ willReply: () -> Void) {
         guard isSuspended, let scriptRunner else { unreachable("what is ended was suspended") }
-        isSuspended = false
+        suspension.resume()
         scriptRunner.endForUser(self, willReply)
         carryOutRest()
     }
 
     private func carryOutRest() {
-        var rest: [() -> Void] = []
-        swap(&rest, &continuations)
+        let rest: [Suspension.Continuation] = suspension.takeContinuations()
         for (index, next) in rest.enumerated() {
             next()
-            if isSuspended { return continuations.append(contentsOf: rest[(index + 1)...]) }
+            if !isSuspended { continue }
+            for later in rest[(index + 1)...] { suspension.append(later) }
+            return
         }
     }
 
@@ -81,7 +79,6 @@ extension Execution {
     func dropSuspended() {
         if !isSuspended { return }
         if let scriptRunner, scriptRunner.isAtWork { scriptRunner.drop() }
-        continuations.removeAll()
-        isSuspended = false
+        suspension = Suspension()
     }
 }

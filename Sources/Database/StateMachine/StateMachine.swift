@@ -228,8 +228,7 @@ package final class StateMachine {
     package func execute(reply: ReplyWriter, host: (any TransactionHost)? = nil) {
         check(open?.itemIsOpen == true, "an item is executed once")
         open?.itemIsOpen = false
-        execution.isWaiting = false
-        execution.handover = 0
+        execution.blocking.beginItem()
         switch execution.item.kind {
         case .command: executeCommand(reply)
         case .notice: takeNotice(reply)
@@ -250,10 +249,10 @@ package final class StateMachine {
     }
 
     /// Whether the command that was carried out last waits for data: its reply comes later, as a delivery.
-    package var isWaiting: Bool { execution.isWaiting }
+    package var isWaiting: Bool { execution.blocking.isBlocked }
 
     /// The number of what the command that was carried out last hands over to its client; 0 for nothing.
-    package var handover: UInt64 { execution.handover }
+    package var handover: UInt64 { execution.blocking.handover }
 
     private func executeCommand(_ reply: ReplyWriter) {
         guard let resolved, resolved._withUnsafeGuaranteedRef({ $0.body != nil }) else {
@@ -261,7 +260,7 @@ package final class StateMachine {
             if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command is not carried out in the log") }
             return
         }
-        execution.mayWait = true
+        execution.blocking.mayBlock = true
         run(resolved, arguments: arguments, database: execution.item.database, reply: reply)
     }
 
@@ -321,7 +320,7 @@ package final class StateMachine {
         execution.item.user = user
         execution.item.connection = connection
         if !execution.notified.isEmpty { execution.events.removeAll() }
-        execution.mayWait = false
+        execution.blocking.mayBlock = false
         run(Unmanaged.passUnretained(command), arguments: arguments, database: database, reply: reply)
     }
 

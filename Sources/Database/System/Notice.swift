@@ -81,7 +81,8 @@ extension StateMachine {
         case .clientGone where numbers.count == 2: clientGone(client(numbers[0]), after: min(numbers[1], execution.changes))
         case .nodeUnheard where numbers.count == 3:
             nodeUnheard(NodeID(UInt32(truncatingIfNeeded: numbers[0])), Incarnation(numbers[1]), after: numbers[2])
-        case .listenersReached where numbers.count == 1: execution.runReached(item.owner, item.incarnation, numbers[0])
+        case .listenersReached where numbers.count == 1:
+            execution.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
         case .handedOver: for number in numbers { execution.confirmHandover(number, by: item.owner, item.incarnation) }
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .claim where numbers.count == 2:
@@ -93,7 +94,7 @@ extension StateMachine {
         case .keepsCopies where numbers.count == 1: execution.deliveries.note(item.owner, keepsCopies: numbers[0] != 0)
         case .nodeBack:
             execution.setAbsent(item.owner, false)
-            execution.heardAgain(item.owner)
+            execution.namedSubscribers.nodeReachable(item.owner, execution)
         case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
             runsOver(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
@@ -124,11 +125,13 @@ extension StateMachine {
         guard arguments.count == 3, arguments[1].count == 8 else { return }
         let connection = arguments[1].integer(at: 0, as: UInt64.self)
         let (owner, incarnation) = (execution.item.owner, execution.item.incarnation)
-        execution.setListenerName(
-            arguments[2], of: ClientReference(owner: owner, incarnation: incarnation, connection: connection))
+        execution.namedSubscribers.setName(
+            arguments[2], of: ClientReference(owner: owner, incarnation: incarnation, connection: connection), execution)
     }
 
     private func nodeUnheard(_ node: NodeID, _ incarnation: Incarnation, after sequence: UInt64) {
-        if sessions[node]?.incarnation == incarnation { execution.runUnheard(node, incarnation, after: sequence) }
+        if sessions[node]?.incarnation == incarnation {
+            execution.namedSubscribers.nodeUnreachable(node, incarnation, after: sequence, execution)
+        }
     }
 }

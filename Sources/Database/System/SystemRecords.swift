@@ -45,19 +45,20 @@ extension Execution {
     /// - Parameter deadline: when it expires, in milliseconds since 1970 (`systemRecordExpired`).
     package func setRecord(_ kind: SystemRecordKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
         let stamp = stamp()
-        system.setString(recordKey(kind, key), value, form: .plain, deadline: deadline.map { .at($0) } ?? .none, stamp: stamp)
+        system.setString(
+            systemKeys.key(kind, key), value, form: .plain, deadline: deadline.map { .at($0) } ?? .none, stamp: stamp)
     }
 
     /// The value of a record, valid until the next change; nil where there is none.
     package func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
 
     /// A record with its deadline, which may have come.
-    func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(recordKey(kind, key)) }
+    func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(systemKeys.key(kind, key)) }
 
     /// Removes a record; false where there is none.
     @discardableResult
     package func removeRecord(_ kind: SystemRecordKind, _ key: ByteView) -> Bool {
-        let key = recordKey(kind, key)
+        let key = systemKeys.key(kind, key)
         if system.find(key) == nil { return false }
         _ = stamp()
         return system.remove(key)
@@ -75,16 +76,5 @@ extension Execution {
     }
 
     /// A number as the key of a record.
-    func sequenceKey(_ number: UInt64) -> ByteView {
-        sequenceName.removeAll()
-        sequenceName.append(integer: number.bigEndian)
-        return sequenceName.view
-    }
-
-    private func recordKey(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView {
-        recordName.removeAll()
-        recordName.append(byte: kind.rawValue)
-        recordName.append(key)
-        return recordName.view
-    }
+    func sequenceKey(_ number: UInt64) -> ByteView { systemKeys.number(number) }
 }

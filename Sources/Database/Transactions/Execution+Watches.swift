@@ -42,7 +42,7 @@ extension Execution {
     }
 
     private func watch(_ name: ByteView, _ client: ClientReference) {
-        let recordKey = watchRecord(client, database, name)
+        let recordKey = systemKeys.watch(client, database, name)
         if record(.watch, recordKey) != nil { return }
         let entry = peek(name)
         let fields = entry.map { $0.hasFieldDeadlines ? visibleFields($0) : -1 } ?? -1
@@ -54,22 +54,6 @@ extension Execution {
             WatchTable.Key(
                 database: database, name: name.array, wasAlive: entry != nil, fields: fields),
             of: client)
-    }
-
-    /// The key of a record; valid until the next call.
-    private func watchRecord(_ client: ClientReference, _ database: Int, _ name: ByteView) -> ByteView {
-        watchName.removeAll()
-        client.append(to: watchName)
-        watchName.append(byte: UInt8(database))
-        watchName.append(name)
-        return watchName.view
-    }
-
-    /// The key of the record that says that something has changed.
-    private func brokenRecord(_ client: ClientReference) -> ByteView {
-        watchName.removeAll()
-        client.append(to: watchName)
-        return watchName.view
     }
 
     /// Fields of a hash that are not due.
@@ -88,7 +72,7 @@ extension Execution {
         guard let watcher = watches.watcher(client) else { return true }
         let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isAsItWas)
         if watcher.isBroken && watcher.keys.isEmpty {
-            removeRecord(.watch, brokenRecord(client))
+            removeRecord(.watch, systemKeys.client(client))
         } else {
             forgetRecords(watcher)
         }
@@ -109,7 +93,7 @@ extension Execution {
 
     private func forgetRecords(_ watcher: WatchTable.Watcher) {
         for key in watcher.keys {
-            let removed = key.name.withView { removeRecord(.watch, watchRecord(watcher.client, key.database, $0)) }
+            let removed = key.name.withView { removeRecord(.watch, systemKeys.watch(watcher.client, key.database, $0)) }
             check(removed, "every watched key has a record")
         }
     }
@@ -148,7 +132,7 @@ extension Execution {
         for watcher in broken {
             forgetRecords(watcher)
             watches.forgetKeys(watcher)
-            setRecord(.watch, brokenRecord(watcher.client), ByteView("!"))
+            setRecord(.watch, systemKeys.client(watcher.client), ByteView("!"))
         }
         endCommand()
     }

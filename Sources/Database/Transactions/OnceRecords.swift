@@ -23,15 +23,10 @@ struct OnceRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        var found: [(sequence: UInt64, id: [UInt8], bytes: Int)] = []
-        execution.forEachRecord(kind) { id, value, _ in
-            found.append((value.integer(at: 16, as: UInt64.self), id.array, id.count + value.count))
-        }
-        found = found.ordered { $0.sequence < $1.sequence }
-        for one in found { one.id.withView { execution.onceWindow.add(one.sequence, $0, bytes: one.bytes) } }
+        execution.onceReplies.loadShared(execution)
     }
 
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {
-        execution.onceWindow.removed(bytes: key.count + bytes)
+        execution.onceReplies.sharedExpired(key, valueBytes: bytes)
     }
 }

@@ -17,7 +17,6 @@ package protocol TransactionHost: AnyObject {
 extension StateMachine {
     /// Carries out the transaction in `arguments`. As in Redis an error of one command takes nothing back and stops nothing.
     func executeTransaction(_ reply: ReplyWriter) {
-        execution.isWaiting = false
         execution.select(execution.item.database)
         guard let item = TransactionItem.Reader(arguments) else {
             return reply.error("ERR the transaction can't be read, nothing of it was executed")

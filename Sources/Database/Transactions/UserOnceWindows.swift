@@ -91,13 +91,10 @@ struct UserOnceRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.userOnceWindows = UserOnceWindows()
-        execution.forEachRecord(kind) { key, value, _ in
-            execution.userOnceWindows.add(key, sequence: value.integer(at: 16, as: UInt64.self), valueBytes: value.count)
-        }
+        execution.onceReplies.load(execution)
     }
 
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {
-        execution.userOnceWindows.remove(key, valueBytes: bytes)
+        execution.onceReplies.expired(key, valueBytes: bytes)
     }
 }

@@ -131,21 +131,22 @@ import Testing
         let machine = TestMachine()
         machine.run("publish a 0")
         let execution = machine.machine.execution
-        Array("reader".utf8).withView { execution.setListenerName($0, of: client(7)) }
-        let start = execution.listeningRuns[NodeID(1)]?.sequence ?? .max
+        Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client(7), execution) }
+        let start = execution.namedSubscribers.progress[NodeID(1)]?.sequence ?? .max
         #expect(start <= execution.changes)
         for number in 1...5 { machine.run("publish a \(number)") }
-        execution.runReached(NodeID(1), Incarnation(2), start + 4)
-        execution.runReached(NodeID(2), Incarnation(1), start + 4)
-        #expect(execution.listeningRuns[NodeID(1)]?.sequence == start && execution.listeningRuns.count == 1)
-        execution.runReached(NodeID(1), Incarnation(1), start + 3)
-        execution.runReached(NodeID(1), Incarnation(1), start + 2)
-        execution.runUnheard(NodeID(1), Incarnation(1), after: start + 5)
-        #expect(execution.listeningRuns[NodeID(1)]?.sequence == start + 3)
-        execution.heardAgain(NodeID(1))
-        #expect(execution.listeningRuns[NodeID(1)]?.sequence == start + 3)
-        execution.listenersGone(of: NodeID(1), before: Incarnation(2))
-        #expect(execution.listeningRuns.isEmpty)
+        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(2), start + 4, execution)
+        execution.namedSubscribers.nodeDelivered(NodeID(2), Incarnation(1), start + 4, execution)
+        #expect(
+            execution.namedSubscribers.progress[NodeID(1)]?.sequence == start && execution.namedSubscribers.progress.count == 1)
+        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 3, execution)
+        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 2, execution)
+        execution.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: start + 5, execution)
+        #expect(execution.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        execution.namedSubscribers.nodeReachable(NodeID(1), execution)
+        #expect(execution.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        execution.namedSubscribers.clientsGone(of: NodeID(1), before: Incarnation(2), execution)
+        #expect(execution.namedSubscribers.progress.isEmpty)
     }
 
     /// A node that is not heard of may live all the same: its client is sent what its predecessor has missed, and so is whoever comes next.
@@ -154,7 +155,7 @@ import Testing
         machine.run("publish a 0")
         let execution = machine.machine.execution
         func listen(_ client: ClientReference) {
-            Array("reader".utf8).withView { execution.setListenerName($0, of: client) }
+            Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client, execution) }
             Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client)) }
         }
         let (first, second) = (client(7), client(owner: 2, 8))
@@ -162,14 +163,14 @@ import Testing
         let last = execution.changes
         machine.run("publish a 1")
         listen(second)
-        execution.runUnheard(NodeID(2), Incarnation(1), after: last)
+        execution.namedSubscribers.nodeUnreachable(NodeID(2), Incarnation(1), after: last, execution)
         execution.deliveries.audience = (NodeID(2), Incarnation(1))
         defer {
             execution.deliveries.audience = nil
             execution.deliveries.removeAll()
         }
-        execution.listenerGone(first, after: last)
-        #expect(execution.departureCount == 1 && execution.deliveries.list.count == 1)
+        execution.namedSubscribers.clientGone(first, after: last, execution)
+        #expect(execution.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
     }
 
     /// A client comes back before its old node has noticed, and leaves again while that node is not heard of: whoever comes next goes on where the first
@@ -179,10 +180,10 @@ import Testing
         machine.run("publish a 0")
         let execution = machine.machine.execution
         func comeBack(_ client: ClientReference) -> UInt64? {
-            Array("reader".utf8).withView { execution.setListenerName($0, of: client) }
+            Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client, execution) }
             return Array("a".utf8).withView {
                 #expect(execution.listen(.channel, $0, client))
-                return execution.takeUp(.channel, $0, client)?.after
+                return execution.resumeSubscription(.channel, $0, client)?.after
             }
         }
         #expect(comeBack(client(7)) == nil)
@@ -190,8 +191,8 @@ import Testing
         machine.run("publish a 1")
         #expect(comeBack(client(owner: 2, 8)) == nil)
         execution.setAbsent(NodeID(1), true)
-        execution.listenerGone(client(owner: 2, 8), after: execution.changes)
-        execution.listenerGone(client(7), after: last)
+        execution.namedSubscribers.clientGone(client(owner: 2, 8), after: execution.changes, execution)
+        execution.namedSubscribers.clientGone(client(7), after: last, execution)
         #expect(comeBack(client(owner: 3, 9)) == last)
     }
 
@@ -201,21 +202,23 @@ import Testing
         let execution = machine.machine.execution
         machine.run("publish a 0")
         for connection in [UInt64(7), 8] {
-            Array("reader\(connection)".utf8).withView { execution.setListenerName($0, of: client(connection)) }
+            Array("reader\(connection)".utf8).withView {
+                execution.namedSubscribers.setName($0, of: client(connection), execution)
+            }
             Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client(connection))) }
         }
         machine.machine.clientGone(client(7), after: execution.changes)
-        execution.runUnheard(NodeID(1), Incarnation(1), after: execution.changes)
+        execution.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: execution.changes, execution)
         machine.run("publish a 1")
         let copy = try copy(machine)
         let other = copy.machine.execution
-        #expect(other.departureCount == 1 && other.listenerNames.name(of: client(8)) == Array("reader8".utf8))
-        #expect(other.listeningRuns[NodeID(1)]?.sequence == execution.listeningRuns[NodeID(1)]?.sequence)
+        #expect(other.namedSubscribers.departureCount == 1 && other.namedSubscribers.name(of: client(8)) == Array("reader8".utf8))
+        #expect(other.namedSubscribers.progress[NodeID(1)]?.sequence == execution.namedSubscribers.progress[NodeID(1)]?.sequence)
         #expect(copy.machine.digest() == machine.machine.digest())
         for one in [machine, copy] {
             one.advance(milliseconds: 3_601_000)
             one.tick()
-            #expect(one.machine.execution.departureCount == 0)
+            #expect(one.machine.execution.namedSubscribers.departureCount == 0)
         }
         #expect(copy.machine.digest() == machine.machine.digest())
     }

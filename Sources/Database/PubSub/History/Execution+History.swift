@@ -79,8 +79,7 @@ extension Execution {
     private func setMessage(
         _ form: KeptForm, _ channel: KeptChannel, offset: UInt64, previous: UInt64, _ message: ByteView
     ) -> Int {
-        let record = historyRecord
-        record.removeAll()
+        let record = systemKeys.emptyBuffer(for: .history)
         record.append(byte: form.rawValue)
         record.append(byte: channel.kind.rawValue)
         record.append(integer: nowMilliseconds)
@@ -126,8 +125,7 @@ extension Execution {
     /// Removes the last message of a channel, and notes where it was.
     private func layToRest(_ channel: KeptChannel) {
         let sequence = channel.lastSequence
-        let record = historyRecord
-        record.removeAll()
+        let record = systemKeys.emptyBuffer(for: .history)
         guard let known = self.record(.history, sequenceKey(sequence)) else {
             unreachable("a kept message has its record")
         }
@@ -158,7 +156,7 @@ extension Execution {
     /// Goes by other limits for the messages that are kept.
     package func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
-        if historyLimits.resumesByName && !limits.resumesByName { forgetDepartures() }
+        if historyLimits.resumesByName && !limits.resumesByName { namedSubscribers.forgetDepartures(self) }
         historyLimits = limits
         if isSwitched { forgetHistory() }
     }

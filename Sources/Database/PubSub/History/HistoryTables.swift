@@ -61,15 +61,7 @@ struct ListenerNameRecords: SystemTable {
         key.count == ClientReference.byteCount && !value.isEmpty && value.count <= HistoryLimits.nameBytesMax
     }
 
-    static func index(_ execution: Execution) {
-        execution.listenerNames = ListenerNames()
-        execution.namedSubscriptions = NamedSubscriptions()
-        execution.forEachRecord(kind) { key, name, _ in
-            var reader = ByteReader(key)
-            guard let client = ClientReference(&reader) else { unreachable("the record of a name can be read") }
-            execution.indexListenerName(name.array, of: client)
-        }
-    }
+    static func index(_ execution: Execution) { execution.namedSubscribers.loadNames(execution) }
 }
 
 /// Where those who can come back have been.
@@ -85,12 +77,9 @@ struct DepartureRecords: SystemTable {
         return value.count == 8
     }
 
-    static func index(_ execution: Execution) {
-        execution.departureCount = 0
-        execution.forEachRecord(kind) { _, _, _ in execution.departureCount += 1 }
-    }
+    static func index(_ execution: Execution) { execution.namedSubscribers.loadDepartures(execution) }
 
-    static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) { execution.departureCount -= 1 }
+    static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) { execution.namedSubscribers.departureExpired() }
 }
 
 /// What nodes' runs with such clients have got, under the nodes' numbers.
@@ -101,13 +90,5 @@ struct ListeningRunRecords: SystemTable {
         state.isNode(key) && value.count == 24 && value.integer(at: 16, as: Int64.self) >= 0
     }
 
-    static func index(_ execution: Execution) {
-        execution.listeningRuns = [:]
-        execution.forEachRecord(kind) { key, value, _ in
-            let owner = NodeID(UInt32(truncatingIfNeeded: key.integer(at: 0, as: UInt64.self).bigEndian))
-            execution.listeningRuns[owner] = ListeningRun(
-                incarnation: Incarnation(value.integer(at: 0, as: UInt64.self)), sequence: value.integer(at: 8, as: UInt64.self),
-                unheardSince: value.integer(at: 16, as: Int64.self))
-        }
-    }
+    static func index(_ execution: Execution) { execution.namedSubscribers.loadProgress(execution) }
 }

@@ -1,0 +1,301 @@
+import Base
+
+/// Resuming by name: a named client that reconnects and subscribes again continues where its old connection stopped.
+///
+/// When a named client's connection closes, a *departure* stores, for each channel and pattern, the sequence number up to which
+/// the client received all messages. The next client of that name to subscribe consumes the departure and gets the messages since
+/// then.
+///
+/// The new client may subscribe before the cluster knows that the old connection is gone. So each subscription of a named client
+/// stores the sequence number after which it gets every message. If the old connection turns out to have failed before that, the
+/// messages in between are sent late. If a connection fails before it gets its replay, the next client resumes from the same
+/// position.
+///
+/// Concurrent clients that share a name don't succeed each other: no departure is stored while another client of that name is
+/// subscribed.
+final class NamedSubscribers {
+    // The indexes of the system keys `listenerName`, `subscription`, `listeningRun` and `departure`.
+    private var names: ListenerNames = ListenerNames()
+    private var index: NamedSubscriptions = NamedSubscriptions()
+    private(set) var progress: [NodeID: ListeningRun] = [:]
+    private(set) var departureCount: Int = 0
+
+    func name(of client: ClientReference) -> [UInt8]? { names.name(of: client) }
+
+    // MARK: names
+
+    /// Stores the name of a client that is about to subscribe.
+    func setName(_ name: ByteView, of client: ClientReference, _ execution: Execution) {
+        if execution.historyLimits.isOff || name.isEmpty || name.count > HistoryLimits.nameBytesMax {
+            return forgetName(client, execution)
+        }
+        indexName(name.array, of: client, execution)
+        execution.setRecord(.listenerName, execution.systemKeys.client(client), name)
+        if progress[client.owner]?.incarnation != client.incarnation {
+            setProgress(client.owner, ListeningRun(incarnation: client.incarnation, sequence: execution.changes), execution)
+        }
+    }
+
+    private func forgetName(_ client: ClientReference, _ execution: Execution) {
+        if names.name(of: client) == nil { return }
+        indexName(nil, of: client, execution)
+        execution.removeRecord(.listenerName, execution.systemKeys.client(client))
+    }
+
+    /// Changes a client's name in the indexes; nil removes it.
+    private func indexName(_ name: [UInt8]?, of client: ClientReference, _ execution: Execution) {
+        for member in members(of: client, execution) { index.remove(member) }
+        if let name { names.set(name, of: client) } else { names.remove(client) }
+        for member in members(of: client, execution) { index.insert(member) }
+    }
+
+    private func members(of client: ClientReference, _ execution: Execution) -> [NamedSubscriptions.Member] {
+        execution.subscriptions.topics(of: client).compactMap { topic in
+            topic.name.withView { member(topic.kind, $0, client, execution) }
+        }
+    }
+
+    /// A subscription as its system key describes it; nil if there is none or the client has no name.
+    private func member(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution)
+        -> NamedSubscriptions.Member?
+    {
+        guard let name = names.number(of: client), let number = execution.subscriptions.find(kind, topic)?.number,
+            let value = execution.record(.subscription, execution.systemKeys.subscription(kind, topic, client))
+        else { return nil }
+        return NamedSubscriptions.Member(
+            cohort: NamedSubscriptions.Cohort(topic: number, name: name, owner: client.owner, incarnation: client.incarnation),
+            since: value.isEmpty ? 0 : value.integer(at: 0, as: UInt64.self), connection: client.connection,
+            sent: value.isEmpty ? nil : value.integer(at: value.count - 8, as: UInt64.self))
+    }
+
+    /// Removes a subscription from the index. Call it before the subscription's system key changes.
+    func unindex(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution) {
+        if let removed = member(kind, topic, client, execution) { index.remove(removed) }
+    }
+
+    // MARK: leaving
+
+    /// Called when a connection closes or its node's incarnation ends.
+    ///
+    /// - Parameter sequence: the client is known to have all messages up to this one; nil if it unsubscribed by itself.
+    func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
+        if let sequence { leave(client, after: sequence, isGone: true, execution) }
+        execution.stopListening(client)
+        forgetName(client, execution)
+    }
+
+    /// Ends the subscriptions of a node's incarnations before `incarnation`.
+    func clientsGone(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
+        let named = names.clients(of: owner, before: incarnation)
+        let listening = execution.subscriptions.subscribers.clients(of: owner, before: incarnation)
+        if !named.isEmpty || !listening.isEmpty {
+            // A state from an older release may have no progress reports. Then the last second of messages is uncertain.
+            let last = execution.history.sequence(before: 1000, or: execution.changes)
+            for client in named {
+                let run = progress[owner].flatMap { $0.incarnation == client.incarnation ? $0 : nil }
+                clientGone(client, after: run?.sequence ?? last, execution)
+            }
+            for client in listening { execution.stopListening(client) }
+        }
+        if progress.removeValue(forKey: owner) != nil {
+            execution.removeRecord(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)))
+        }
+    }
+
+    /// Applies a node's progress report: its clients have received all messages up to `sequence`.
+    func nodeDelivered(_ owner: NodeID, _ incarnation: Incarnation, _ sequence: UInt64, _ execution: Execution) {
+        guard !execution.historyLimits.isOff, var run = progress[owner], run.incarnation == incarnation, run.sequence < sequence
+        else {
+            return
+        }
+        run.sequence = min(sequence, execution.changes)
+        setProgress(owner, run, execution)
+    }
+
+    /// Notes that a peer lost contact with a node, which may be the first sign that the node has failed.
+    ///
+    /// - Parameter sequence: what the reporting peer had applied by then. The lost node may have lagged, so its own last report
+    ///   takes precedence.
+    func nodeUnreachable(_ owner: NodeID, _ incarnation: Incarnation, after sequence: UInt64, _ execution: Execution) {
+        if execution.historyLimits.isOff { return }
+        let known = progress[owner].flatMap { $0.incarnation == incarnation ? $0 : nil }
+        if let known, known.unheardSince > 0, isUnreachable(owner, known, execution) { return }
+        let run = ListeningRun(
+            incarnation: incarnation, sequence: known?.sequence ?? min(sequence, execution.changes),
+            unheardSince: execution.nowMilliseconds)
+        setProgress(owner, run, execution)
+        for client in names.clients(of: owner, before: Incarnation(incarnation.rawValue + 1))
+        where client.incarnation == incarnation {
+            leave(client, after: run.sequence, isGone: false, execution)
+        }
+    }
+
+    /// Notes that a node is reachable again.
+    func nodeReachable(_ owner: NodeID, _ execution: Execution) {
+        guard var run = progress[owner], run.unheardSince > 0 else { return }
+        run.unheardSince = 0
+        setProgress(owner, run, execution)
+    }
+
+    private func setProgress(_ owner: NodeID, _ run: ListeningRun, _ execution: Execution) {
+        progress[owner] = run
+        let value = ByteBuffer(capacity: 32)
+        value.append(integer: run.incarnation.rawValue)
+        value.append(integer: run.sequence)
+        value.append(integer: run.unheardSince)
+        execution.setRecord(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)), value.view)
+    }
+
+    private func isUnreachable(_ owner: NodeID, _ run: ListeningRun, _ execution: Execution) -> Bool {
+        execution.nowMilliseconds - run.unheardSince < ListeningRun.unheardMilliseconds
+            || execution.waiters.absent.contains(owner)
+    }
+
+    /// If a cohort's node is unreachable, the sequence number up to which it has delivered all messages; otherwise nil.
+    private func deliveredIfUnreachable(_ cohort: NamedSubscriptions.Cohort, _ execution: Execution) -> UInt64? {
+        guard let run = progress[cohort.owner], run.incarnation == cohort.incarnation, isUnreachable(cohort.owner, run, execution)
+        else {
+            return nil
+        }
+        return run.sequence
+    }
+
+    /// The sequence number up to which all subscribers on unreachable nodes have their messages; nil if no cohort is on such a
+    /// node.
+    private func deliveredByUnreachable(_ cohorts: [NamedSubscriptions.Cohort], _ execution: Execution) -> UInt64? {
+        cohorts.compactMap { cohort in deliveredIfUnreachable(cohort, execution).map { index.reachedByAll(in: cohort, by: $0) } }
+            .min()
+    }
+
+    /// Handles a named client's departure: replays its missed messages to a successor that has already subscribed, or stores its
+    /// position for a later one.
+    private func leave(_ client: ClientReference, after sequence: UInt64, isGone: Bool, _ execution: Execution) {
+        guard execution.historyLimits.resumes, let name = names.name(of: client) else { return }
+        for kind in TopicKind.allCases {
+            for topic in execution.subscriptions.names(of: client, kind) {
+                topic.withView { leave(kind, $0, client, name, after: sequence, isGone: isGone, execution) }
+            }
+        }
+    }
+
+    private func leave(
+        _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ name: [UInt8], after seen: UInt64, isGone: Bool,
+        _ execution: Execution
+    ) {
+        guard let own = member(kind, topic, client, execution) else { unreachable("a subscription has its record") }
+        // If its missed messages were sent only later, the client has none of them: it is still where it was to resume.
+        let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
+        var others = index.cohorts(beside: own)
+        // Subscribers on unreachable nodes may or may not be gone, so both they and the next new client resume from here.
+        let certain = others.filter { deliveredIfUnreachable($0, execution) == nil }
+        if !certain.isEmpty {
+            others = certain
+        } else if isGone {
+            // The client did not get the messages between an earlier subscriber's departure and its own subscription.
+            let earlier = execution.clusterVersion >= .second ? deliveredByUnreachable(others, execution) ?? .max : .max
+            setDeparture(kind, topic, name, after: earlier < own.since ? min(sequence, earlier) : sequence, execution)
+        }
+        let later = others.compactMap { index.first(in: $0, after: sequence, beside: own) }
+        guard let late = later.min(by: { $0.since < $1.since }) else { return }
+        execution.send([MissedMessages(kind: kind, topic: topic.array, after: sequence, through: late.since)], to: late.client)
+        setCompleteSince(kind, topic, late.client, sequence, execution)
+    }
+
+    /// Forgets where named subscribers left. After a time without resuming, these positions would repeat messages.
+    func forgetDepartures(_ execution: Execution) {
+        var keys: [[UInt8]] = []
+        execution.forEachRecord(.departure) { key, _, _ in keys.append(key.array) }
+        for key in keys.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
+            key.withView { _ = execution.removeRecord(.departure, $0) }
+        }
+        departureCount = 0
+    }
+
+    private func setDeparture(
+        _ kind: TopicKind, _ topic: ByteView, _ name: [UInt8], after sequence: UInt64, _ execution: Execution
+    ) {
+        var last = sequence
+        if let known = execution.record(.departure, execution.systemKeys.departure(kind, topic, name)) {
+            last = max(last, known.integer(at: 0, as: UInt64.self))
+        } else if departureCount >= HistoryLimits.departuresMax {
+            return
+        } else {
+            departureCount += 1
+        }
+        let value = ByteBuffer(capacity: 16)
+        value.append(integer: last)
+        let seconds = max(HistoryLimits.departureSeconds, execution.historyLimits.seconds)
+        execution.setRecord(
+            .departure, execution.systemKeys.departure(kind, topic, name), value.view,
+            deadline: execution.nowMilliseconds + Int64(seconds) * 1000)
+    }
+
+    // MARK: resuming
+
+    /// The messages to replay to a client that has just subscribed; nil if it has no predecessor.
+    func resume(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution) -> MissedMessages? {
+        guard execution.historyLimits.resumes, let name = names.name(of: client) else { return nil }
+        if let known = execution.record(.departure, execution.systemKeys.departure(kind, topic, name)) {
+            let sequence = known.integer(at: 0, as: UInt64.self)
+            execution.removeRecord(.departure, execution.systemKeys.departure(kind, topic, name))
+            departureCount -= 1
+            setCompleteSince(kind, topic, client, sequence, execution)
+            return MissedMessages(kind: kind, topic: topic.array, after: sequence)
+        }
+        let others = member(kind, topic, client, execution).map { index.cohorts(beside: $0) } ?? []
+        guard others.allSatisfy({ deliveredIfUnreachable($0, execution) != nil }),
+            let sequence = deliveredByUnreachable(others, execution)
+        else { return nil }
+        setCompleteSince(kind, topic, client, sequence, execution)
+        return MissedMessages(kind: kind, topic: topic.array, after: sequence)
+    }
+
+    /// Stores the sequence number after which a client gets every message and, if that requires a replay, the current sequence
+    /// number.
+    func setCompleteSince(
+        _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ sequence: UInt64, _ execution: Execution
+    ) {
+        let value = ByteBuffer(capacity: 16)
+        value.append(integer: sequence)
+        if sequence < execution.changes { value.append(integer: execution.changes) }
+        unindex(kind, topic, client, execution)
+        execution.setRecord(.subscription, execution.systemKeys.subscription(kind, topic, client), value.view)
+        if let added = member(kind, topic, client, execution) { index.insert(added) }
+    }
+
+    func departureExpired() { departureCount -= 1 }
+
+    // MARK: rebuilding the indexes of a loaded state
+
+    func loadNames(_ execution: Execution) {
+        names = ListenerNames()
+        index = NamedSubscriptions()
+        execution.forEachRecord(.listenerName) { key, name, _ in
+            var reader = ByteReader(key)
+            guard let client = ClientReference(&reader) else { unreachable("the record of a name can be read") }
+            indexName(name.array, of: client, execution)
+        }
+    }
+
+    func loadDepartures(_ execution: Execution) {
+        departureCount = 0
+        execution.forEachRecord(.departure) { _, _, _ in departureCount += 1 }
+    }
+
+    func loadProgress(_ execution: Execution) {
+        progress = [:]
+        execution.forEachRecord(.listeningRun) { key, value, _ in
+            let owner = NodeID(UInt32(truncatingIfNeeded: key.integer(at: 0, as: UInt64.self).bigEndian))
+            progress[owner] = ListeningRun(
+                incarnation: Incarnation(value.integer(at: 0, as: UInt64.self)), sequence: value.integer(at: 8, as: UInt64.self),
+                unheardSince: value.integer(at: 16, as: Int64.self))
+        }
+    }
+}
+
+extension Execution {
+    /// The messages to replay to a client that has just subscribed (`NamedSubscribers`); nil if there are none.
+    package func resumeSubscription(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
+        namedSubscribers.resume(kind, topic, client, self)
+    }
+}

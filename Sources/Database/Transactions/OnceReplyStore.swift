@@ -1,0 +1,119 @@
+import Base
+
+/// The stored replies of KV.ONCE: their system keys, and the windows that bound them. `Execution+Once` describes the format.
+final class OnceReplyStore {
+    var limits: OnceLimits = OnceLimits()
+    /// The replies stored before cluster version 4, when all users shared their ids.
+    private(set) var sharedWindow: OnceWindow = OnceWindow()
+    private var userWindows: UserOnceWindows = UserOnceWindows()
+
+    /// The name of a `userOnceReply` system key. It depends on the user's name, because ACL LOAD gives every user a new
+    /// `User.id`.
+    private func userKey(_ once: OnceID, _ execution: Execution) -> [UInt8] {
+        let tag = (execution.access.users[id: once.user]?.name ?? []).withView { Digest($0, seed: execution.seed).low }
+        return withUnsafeBytes(of: tag.littleEndian) { Array($0) } + once.id
+    }
+
+    /// The stored value for an id; nil if there is none or it has expired.
+    func find(_ once: OnceID, _ execution: Execution) -> ByteView? {
+        if execution.clusterVersion >= .fourth,
+            let entry = userKey(once, execution).withView({ execution.recordEntry(.userOnceReply, $0) }), execution.isAlive(entry)
+        {
+            return entry.bytes
+        }
+        return findShared(once, execution)
+    }
+
+    /// The reply for an id that was stored before cluster version 4, unless it may be another user's.
+    ///
+    /// Such a reply does not name its user, but the user is part of its digest: an equal digest proves a retry by the same user.
+    private func findShared(_ once: OnceID, _ execution: Execution) -> ByteView? {
+        guard sharedWindow.count > 0, let entry = once.id.withView({ execution.recordEntry(.onceReply, $0) }),
+            execution.isAlive(entry)
+        else {
+            return nil
+        }
+        let isOwn =
+            execution.clusterVersion < .fourth || execution.access.users.count == 1
+            || Execution.commandDigest(in: entry.bytes) == once.digest
+        return isOwn ? entry.bytes : nil
+    }
+
+    /// Stores a reply, and removes the oldest ones beyond the limits.
+    func remember(_ once: OnceID, _ reply: ByteView, as form: Execution.OnceForm, _ execution: Execution) {
+        let key = execution.clusterVersion >= .fourth ? userKey(once, execution) : nil
+        // The id may still have a stored reply: an expired one, or that of a transaction aborted by WATCH.
+        if key == nil || findShared(once, execution) != nil { once.id.withView { forgetShared($0, execution) } }
+        key?.withView { forget($0, execution) }
+        let isKept = form != .tooLong
+        let sequence = execution.changes + 1
+        let value = ByteBuffer(capacity: Execution.onceHeadBytes + (isKept ? reply.count : 8))
+        value.append(integer: once.digest.high)
+        value.append(integer: once.digest.low)
+        value.append(integer: sequence)
+        value.append(byte: form.rawValue)
+        if isKept { value.append(reply) } else { value.append(integer: UInt64(reply.count)) }
+        let deadline = execution.nowMilliseconds + Int64(limits.seconds) * 1000
+        guard let key else {
+            once.id.withView { id in
+                execution.setRecord(.onceReply, id, value.view, deadline: deadline)
+                sharedWindow.add(sequence, id, bytes: id.count + value.count)
+            }
+            return forgetOldest(execution)
+        }
+        key.withView { key in
+            execution.setRecord(.userOnceReply, key, value.view, deadline: deadline)
+            userWindows.add(key, sequence: sequence, valueBytes: value.count)
+            while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { forget($0, execution) } }
+        }
+    }
+
+    private func forget(_ key: ByteView, _ execution: Execution) {
+        guard let entry = execution.recordEntry(.userOnceReply, key) else { return }
+        userWindows.remove(key, valueBytes: entry.bytes.count)
+        execution.removeRecord(.userOnceReply, key)
+    }
+
+    /// Removes the oldest replies while the limits are exceeded.
+    private func forgetOldest(_ execution: Execution) {
+        while let oldest = sharedWindow.oldest {
+            let isThere = oldest.id.withView { id in
+                execution.recordEntry(.onceReply, id).map { $0.bytes.integer(at: 16, as: UInt64.self) == oldest.sequence }
+                    ?? false
+            }
+            if isThere {
+                if sharedWindow.count <= limits.replies && sharedWindow.byteCount <= limits.bytes { return }
+                oldest.id.withView { forgetShared($0, execution) }
+            }
+            sharedWindow.dropOldest()
+        }
+    }
+
+    private func forgetShared(_ id: ByteView, _ execution: Execution) {
+        guard let entry = execution.recordEntry(.onceReply, id) else { return }
+        sharedWindow.removed(bytes: id.count + entry.bytes.count)
+        execution.removeRecord(.onceReply, id)
+    }
+
+    // MARK: expiry and loading
+
+    func expired(_ key: ByteView, valueBytes: Int) { userWindows.remove(key, valueBytes: valueBytes) }
+
+    func sharedExpired(_ id: ByteView, valueBytes: Int) { sharedWindow.removed(bytes: id.count + valueBytes) }
+
+    func load(_ execution: Execution) {
+        userWindows = UserOnceWindows()
+        execution.forEachRecord(.userOnceReply) { key, value, _ in
+            userWindows.add(key, sequence: value.integer(at: 16, as: UInt64.self), valueBytes: value.count)
+        }
+    }
+
+    func loadShared(_ execution: Execution) {
+        var found: [(sequence: UInt64, id: [UInt8], bytes: Int)] = []
+        execution.forEachRecord(.onceReply) { id, value, _ in
+            found.append((value.integer(at: 16, as: UInt64.self), id.array, id.count + value.count))
+        }
+        found = found.ordered { $0.sequence < $1.sequence }
+        for one in found { one.id.withView { sharedWindow.add(one.sequence, $0, bytes: one.bytes) } }
+    }
+}
