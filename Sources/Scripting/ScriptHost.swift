@@ -39,6 +39,9 @@ final class ScriptHost {
         writers = (ReplyWriter(reply, version: .two), ReplyWriter(reply, version: .three))
     }
 
+    /// The writer for the protocol that the script has chosen.
+    private var writer: ReplyWriter { if case .two = version { writers.two } else { writers.three } }
+
     func beginLoading() {
         check(!isRunning && !isLoading, "one script runs at a time")
         isLoading = true
@@ -205,7 +208,6 @@ final class ScriptHost {
         }
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return ScriptHost.onlyReads }
-        let writer = version == .two ? writers.two : writers.three
         switch command.kind {
         case .select: return select(writer)
         case .ping where arguments.count > 2 && execution.clusterVersion >= .third:
@@ -236,7 +238,7 @@ final class ScriptHost {
         let work: CommandWork = command.work
         execution.scriptMeter.work = work == .argumentsAndReply ? 0 : work.before(command, arguments, execution)
         reply.limitGrowth(to: execution.budget.workBytes)
-        execution.call(command, arguments.views, reply: version == .two ? writers.two : writers.three)
+        execution.call(command, arguments.views, reply: writer, mayWait: false)
         if reply.endLimit() {
             reply.removeAll()
             let isWrite: Bool = command.flags.contains(.write)

@@ -106,7 +106,9 @@ package enum CommandBatch {
             buffer.append(byte: userMark)
             buffer.append(variable: user)
         }
-        buffer.append(byte: (version == .three ? protocolBit : 0) | kind.rawValue << 4 | UInt8(database))
+        // A pattern, because `==` on another module's enum is a generic call.
+        let versionBit: UInt8 = if case .three = version { protocolBit } else { 0 }
+        buffer.append(byte: versionBit | kind.rawValue << 4 | UInt8(database))
         buffer.append(variable: connection)
         buffer.append(variable: UInt64(arguments.count))
         let words = arguments.views
@@ -247,7 +249,10 @@ extension ByteReader {
     /// As `variable()`, but the reader's address never escapes, so a local reader stays in registers.
     @inline(__always)
     fileprivate mutating func inlinedVariable() -> UInt64? {
-        if UInt(bitPattern: offset) < UInt(bitPattern: view.count), case let byte = view[offset], byte < 0x80 {
+        if UInt(bitPattern: offset) < UInt(bitPattern: view.count),
+            case let byte = view.start.load(fromByteOffset: offset, as: UInt8.self),
+            byte < 0x80
+        {
             offset &+= 1
             return UInt64(byte)
         }

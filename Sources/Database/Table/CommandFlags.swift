@@ -11,45 +11,45 @@ package struct CommandFlags: OptionSet, Sendable {
     @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
     /// May change data.
-    package static let write = CommandFlags(rawValue: 1 << 0)
+    @inlinable package static var write: Self { Self(rawValue: 1 << 0) }
     /// Only reads data.
-    package static let readonly = CommandFlags(rawValue: 1 << 1)
+    @inlinable package static var readonly: Self { Self(rawValue: 1 << 1) }
     /// Refused when memory is short.
-    package static let denyOOM = CommandFlags(rawValue: 1 << 2)
+    @inlinable package static var denyOOM: Self { Self(rawValue: 1 << 2) }
     /// Administrative.
-    package static let admin = CommandFlags(rawValue: 1 << 3)
+    @inlinable package static var admin: Self { Self(rawValue: 1 << 3) }
     /// Publish and subscribe.
-    package static let pubsub = CommandFlags(rawValue: 1 << 4)
+    @inlinable package static var pubsub: Self { Self(rawValue: 1 << 4) }
     /// Not allowed in scripts.
-    package static let noScript = CommandFlags(rawValue: 1 << 5)
+    @inlinable package static var noScript: Self { Self(rawValue: 1 << 5) }
     /// May block its client.
-    package static let blocking = CommandFlags(rawValue: 1 << 6)
+    @inlinable package static var blocking: Self { Self(rawValue: 1 << 6) }
     /// Allowed while data is being loaded.
-    package static let loading = CommandFlags(rawValue: 1 << 7)
+    @inlinable package static var loading: Self { Self(rawValue: 1 << 7) }
     /// Allowed on a node with stale data.
-    package static let stale = CommandFlags(rawValue: 1 << 8)
+    @inlinable package static var stale: Self { Self(rawValue: 1 << 8) }
     /// Not shown by MONITOR.
-    package static let skipMonitor = CommandFlags(rawValue: 1 << 9)
+    @inlinable package static var skipMonitor: Self { Self(rawValue: 1 << 9) }
     /// Not in the slow log.
-    package static let skipSlowLog = CommandFlags(rawValue: 1 << 10)
+    @inlinable package static var skipSlowLog: Self { Self(rawValue: 1 << 10) }
     /// For cluster redirection.
-    package static let asking = CommandFlags(rawValue: 1 << 11)
+    @inlinable package static var asking: Self { Self(rawValue: 1 << 11) }
     /// Takes constant or logarithmic time.
-    package static let fast = CommandFlags(rawValue: 1 << 12)
+    @inlinable package static var fast: Self { Self(rawValue: 1 << 12) }
     /// Allowed before authentication.
-    package static let noAuth = CommandFlags(rawValue: 1 << 13)
+    @inlinable package static var noAuth: Self { Self(rawValue: 1 << 13) }
     /// May replicate though it only reads.
-    package static let mayReplicate = CommandFlags(rawValue: 1 << 14)
+    @inlinable package static var mayReplicate: Self { Self(rawValue: 1 << 14) }
     /// The keys can't be found from first, last and step alone.
-    package static let movableKeys = CommandFlags(rawValue: 1 << 15)
+    @inlinable package static var movableKeys: Self { Self(rawValue: 1 << 15) }
     /// Not allowed inside a transaction.
-    package static let noMulti = CommandFlags(rawValue: 1 << 16)
+    @inlinable package static var noMulti: Self { Self(rawValue: 1 << 16) }
     /// Allowed while the server is busy with a script.
-    package static let allowBusy = CommandFlags(rawValue: 1 << 17)
+    @inlinable package static var allowBusy: Self { Self(rawValue: 1 << 17) }
     /// Keys are optional, and not checked for the slot.
-    package static let noMandatoryKeys = CommandFlags(rawValue: 1 << 18)
+    @inlinable package static var noMandatoryKeys: Self { Self(rawValue: 1 << 18) }
     /// Does not queue when the client is in asynchronous loading.
-    package static let noAsyncLoading = CommandFlags(rawValue: 1 << 19)
+    @inlinable package static var noAsyncLoading: Self { Self(rawValue: 1 << 19) }
 
     /// The names, in the order in which Redis replies them.
     static let names: [(CommandFlags, StaticString)] = [
@@ -73,27 +73,27 @@ package struct CommandCategories: OptionSet, Sendable {
     /// Written out: another module would call the generic one, unspecialized.
     @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
-    package static let keyspace = CommandCategories(rawValue: 1 << 0)
-    package static let read = CommandCategories(rawValue: 1 << 1)
-    package static let write = CommandCategories(rawValue: 1 << 2)
-    package static let set = CommandCategories(rawValue: 1 << 3)
-    package static let sortedSet = CommandCategories(rawValue: 1 << 4)
-    package static let list = CommandCategories(rawValue: 1 << 5)
-    package static let hash = CommandCategories(rawValue: 1 << 6)
-    package static let string = CommandCategories(rawValue: 1 << 7)
-    package static let bitmap = CommandCategories(rawValue: 1 << 8)
-    package static let hyperloglog = CommandCategories(rawValue: 1 << 9)
-    package static let geo = CommandCategories(rawValue: 1 << 10)
-    package static let stream = CommandCategories(rawValue: 1 << 11)
-    package static let pubsub = CommandCategories(rawValue: 1 << 12)
-    package static let admin = CommandCategories(rawValue: 1 << 13)
-    package static let fast = CommandCategories(rawValue: 1 << 14)
-    package static let slow = CommandCategories(rawValue: 1 << 15)
-    package static let blocking = CommandCategories(rawValue: 1 << 16)
-    package static let dangerous = CommandCategories(rawValue: 1 << 17)
-    package static let connection = CommandCategories(rawValue: 1 << 18)
-    package static let transaction = CommandCategories(rawValue: 1 << 19)
-    package static let scripting = CommandCategories(rawValue: 1 << 20)
+    @inlinable package static var keyspace: Self { Self(rawValue: 1 << 0) }
+    @inlinable package static var read: Self { Self(rawValue: 1 << 1) }
+    @inlinable package static var write: Self { Self(rawValue: 1 << 2) }
+    @inlinable package static var set: Self { Self(rawValue: 1 << 3) }
+    @inlinable package static var sortedSet: Self { Self(rawValue: 1 << 4) }
+    @inlinable package static var list: Self { Self(rawValue: 1 << 5) }
+    @inlinable package static var hash: Self { Self(rawValue: 1 << 6) }
+    @inlinable package static var string: Self { Self(rawValue: 1 << 7) }
+    @inlinable package static var bitmap: Self { Self(rawValue: 1 << 8) }
+    @inlinable package static var hyperloglog: Self { Self(rawValue: 1 << 9) }
+    @inlinable package static var geo: Self { Self(rawValue: 1 << 10) }
+    @inlinable package static var stream: Self { Self(rawValue: 1 << 11) }
+    @inlinable package static var pubsub: Self { Self(rawValue: 1 << 12) }
+    @inlinable package static var admin: Self { Self(rawValue: 1 << 13) }
+    @inlinable package static var fast: Self { Self(rawValue: 1 << 14) }
+    @inlinable package static var slow: Self { Self(rawValue: 1 << 15) }
+    @inlinable package static var blocking: Self { Self(rawValue: 1 << 16) }
+    @inlinable package static var dangerous: Self { Self(rawValue: 1 << 17) }
+    @inlinable package static var connection: Self { Self(rawValue: 1 << 18) }
+    @inlinable package static var transaction: Self { Self(rawValue: 1 << 19) }
+    @inlinable package static var scripting: Self { Self(rawValue: 1 << 20) }
 
     /// The names, in the order in which Redis replies them.
     package static let names: [(CommandCategories, StaticString)] = [
