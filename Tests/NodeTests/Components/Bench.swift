@@ -1,0 +1,85 @@
+import Base
+import Commands
+import Consensus
+import Database
+import DistributedSnapshot
+import RESP
+import Storage
+
+@testable import Node
+
+/// The lowest components of one node of three, without a `Node`, peers or a disk. A test builds the component that it is about on top of them.
+final class Bench: PeerTransportDelegate {
+    let context: NodeContext
+    let disk: Disk
+    let transport: PeerTransport
+    let replica: Replica
+    let entries: EntryBuilder
+    let proposer: Proposer
+    let clients: ClientTable
+    let recovered: RecoveredNode
+    /// What the transport has reported.
+    var frames: [PeerFrameType] = []
+    var endedLinks: [NodeID] = []
+
+    init(id: UInt32 = 2, configure: (inout NodeOptions) -> Void = { _ in }) throws {
+        let members = (1...3).map { NodeOptions.Member(id: NodeID($0), address: "10.0.0.\($0):7000") }
+        var options = NodeOptions(id: NodeID(id), clusterID: ClusterID(high: 1, low: 2), members: members, commands: .standard)
+        configure(&options)
+        let now = Now(instant: Instant(nanoseconds: 1_000_000_000), wall: WallTime(microseconds: 1_700_000_000_000_000))
+        let identity = NodeIdentity(clusterID: options.clusterID, nodeID: options.id, salt: 7)
+        recovered = try RecoveredNode(MiniCluster.Disk(), options: options, identity: identity, marker: nil) { _, _ in }
+        context = NodeContext(options: options, incarnation: Incarnation(10), now: now, random: RandomGenerator(seed: 1))
+        context.lifecycle.isIncarnationDurable = true
+        disk = Disk(context, log: recovered.log)
+        transport = PeerTransport(context)
+        let raft = Raft(
+            options: options.raft, configuration: Configuration(voters: members.map(\.id)), recovered: recovered.raftState,
+            now: now, random: 1)
+        replica = Replica(context, disk, raft: raft, machine: recovered.machine)
+        entries = EntryBuilder(context, transport, replica)
+        proposer = Proposer(context, transport, replica, entries)
+        clients = ClientTable(context)
+        transport.delegate = self
+        for member in members where member.id != options.id {
+            let memory = disk.log.memory(of: member.id)
+            transport.add(
+                Peer(id: member.id, address: member.address, memory: memory, now: now.instant, retryDelay: options.dialRetryMin))
+        }
+    }
+
+    func pass(milliseconds: UInt64) {
+        context.now = Now(instant: context.now.instant + .milliseconds(milliseconds), wall: context.now.wall)
+    }
+
+    func connect(_ number: UInt64 = 1) -> ClientConnection {
+        let connection = ClientConnection(
+            id: ConnectionID(number), address: "10.9.9.9:\(number)", localAddress: "", openedAt: context.now.instant,
+            parser: RequestParser())
+        clients.add(connection)
+        return connection
+    }
+
+    /// Opens a link as a completed handshake does.
+    @discardableResult func link(to node: UInt32) -> PeerLink {
+        let id = PeerLinkID(UInt64(node))
+        transport.accepted(id, address: "10.0.0.\(node):1")
+        guard let link = transport.links[id.rawValue], let peer = transport[NodeID(node)] else {
+            unreachable("the bench has this peer")
+        }
+        transport.open(link, to: peer)
+        return link
+    }
+
+    func command(_ line: String) -> (Command, Arguments) {
+        let arguments = Arguments()
+        arguments.replace(with: line.split(separator: " ").map { Array($0.utf8) })
+        guard case .command(let command) = replica.table.resolve(arguments) else { unreachable("tests send valid commands") }
+        return (command, arguments)
+    }
+
+    func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
+    func take(_ frame: PeerFrame, on link: PeerLink) { frames.append(frame.type) }
+    func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) { endedLinks.append(peer.id) }
+    func colour(ofFrameTo peer: NodeID) -> SnapshotID { .none }
+}
