@@ -58,7 +58,7 @@ package final class Node {
         if let restart = recovered.logRestart { log.restart(group: .first, behind: restart.index, term: restart.term) }
         context.log(
             .notice,
-            "node \(id), run \(incarnation): log of \(recovered.report.segments) segments, \(recovered.report.frames) frames read; last entry \(raft.lastIndex), term \(raft.term), applied \(machine.appliedIndex)"
+            "node \(id), incarnation \(incarnation): log of \(recovered.report.segments) segments, \(recovered.report.frames) frames read; last entry \(raft.lastIndex), term \(raft.term), applied \(machine.appliedIndex)"
         )
         if let torn = recovered.report.tornTail { context.log(.notice, "\(torn)") }
         components.installer.adoptStateMachine()

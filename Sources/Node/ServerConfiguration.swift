@@ -98,7 +98,8 @@ struct ServerConfiguration {
             return "argument(s) must be one of the following: \(choices.joined(separator: ", "))"
         case .password:
             if !bytes.isEmpty { normalized = String(decoding: Rules.hash(bytes), as: UTF8.self) }
-            return value == CommandTraits.redacted ? "that is what CONFIG GET shows in the place of the password" : nil
+            return value == CommandTraits.redacted
+                ? "this value is the placeholder that CONFIG GET shows instead of the password" : nil
         case .events:
             // Kept as it was given: what is shown of it leaves a letter out (`KeyspaceEventKinds.text`).
             return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.objection : nil

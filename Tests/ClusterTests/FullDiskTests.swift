@@ -108,10 +108,10 @@ extension ClusterTests {
                     }
                 }
                 try disk.fill()
-                for _ in 0..<30 where !cluster[3].lastWords.contains("no space left for the next part of the log") {
+                for _ in 0..<30 where !cluster[3].lastWords.contains("no space left for the next log segment") {
                     try write(50)
                 }
-                #expect(cluster[3].lastWords.contains("no space left for the next part of the log"), "\(cluster[3].lastWords)")
+                #expect(cluster[3].lastWords.contains("no space left for the next log segment"), "\(cluster[3].lastWords)")
                 try write(100)
                 try disk.free()
                 let newest = try writer.call("GET", "large:\(written % 10)")

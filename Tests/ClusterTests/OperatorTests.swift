@@ -49,7 +49,7 @@ extension ClusterTests {
             let leader = "\(Int(cluster.clientPort) + (try cluster.leader()) - 1)"
             for port in cluster.clientPort..<cluster.clientPort + 3 {
                 expectFailure(try cluster.run("member", "add", "localhost:\(port)"), "is the client address")
-                expectFailure(try cluster.run("-s", leader, "kv.member", "add", "127.0.0.1:\(port)"), "takes clients")
+                expectFailure(try cluster.run("-s", leader, "kv.member", "add", "127.0.0.1:\(port)"), "serves clients")
             }
             expectFailure(try cluster.run("member", "add", "localhost:\(cluster.peerPort)"), "already")
             try cluster.expect("member", "remove", "3")

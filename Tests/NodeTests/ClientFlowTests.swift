@@ -122,7 +122,7 @@ import Testing
             #expect(cluster.unread.isEmpty, "what only the client can end does not pause reading")
         }
         #expect(machine.closed == [cut.rawValue, deaf.rawValue])
-        #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and hold no whole command") })
+        #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and contain no complete command") })
         #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and it does not read its replies") })
     }
 
@@ -203,7 +203,7 @@ import Testing
             cluster.settle()
         }
         #expect(machine.closed == [monitor.rawValue])
-        #expect(machine.lines.contains { $0.contains("it does not read what MONITOR shows") })
+        #expect(machine.lines.contains { $0.contains("slow MONITOR reader") })
     }
 
     // MARK: large commands

@@ -96,7 +96,7 @@ import Testing
         cluster.machines[2].exit = 0
         let fourth = try cluster.join()
         cluster.run(milliseconds: 1_000)
-        #expect(fourth.lines.contains { $0.contains("knows versions of a cluster up to") })
+        #expect(fourth.lines.contains { $0.contains("supports cluster versions up to") })
         #expect(versions(cluster).prefix(2) == [ClusterVersionTests.version, ClusterVersionTests.version])
     }
 

@@ -107,7 +107,7 @@ import Testing
         for command in ["KV.STATUS", "KV.MEMBER LIST", "KV.SNAPSHOT LIST", "INFO"] {
             #expect(["*", "$"].contains(ask(command, other, leader).prefix(1)), "\(command)")
         }
-        #expect(ask("KV.SNAPSHOT TAKE", other, leader).contains("No snapshot can record"))
+        #expect(ask("KV.SNAPSHOT TAKE", other, leader).contains("A snapshot can't be taken"))
         #expect(ask("SCRIPT KILL", reader, leader) == "+OK\r\n")
     }
 

@@ -65,11 +65,12 @@ import Testing
             #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log stay")
             #expect(node.components.store.files.map(\.name) == files)
         }
-        #expect(machine.lines.contains { $0.contains("is not what was written") })
+        #expect(machine.lines.contains { $0.contains("failed verification") })
         let info = call("INFO persistence", machine, cluster)
         #expect(
-            info.contains("rdb_last_bgsave_status:err\r\n") && info.contains("storage_warning:the last state file was given up"))
-        #expect(call("KV.STATUS", machine, cluster).contains("the last state file was given up"))
+            info.contains("rdb_last_bgsave_status:err\r\n") && info.contains("storage_warning:writing the last state file failed")
+        )
+        #expect(call("KV.STATUS", machine, cluster).contains("writing the last state file failed"))
         // The node went on, and starts from what it has.
         #expect(call("SET key1 new", machine, cluster) == "+OK\r\n")
         #expect(call("SAVE", machine, cluster) == "+OK\r\n")
@@ -182,7 +183,7 @@ import Testing
         cluster.run(milliseconds: 300)
         let item = try #require(machine.node?.components.archive.items.last)
         #expect(item.manifest?.outcome == .complete && item.manifestBytes == nil && item.partBytes != nil)
-        #expect(machine.lines.contains { $0.contains("the manifest is not what was written") })
+        #expect(machine.lines.contains { $0.contains("the manifest failed verification") })
     }
 
     @Test func debugReloadReadsTheStateAsItIs() throws {

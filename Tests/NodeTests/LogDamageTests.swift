@@ -58,7 +58,7 @@ import Testing
         try damage(20, machine)
         cluster.holds = { _, action in if case .extend = action { true } else { false } }
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the log"))
-        #expect(machine.exit == nil && machine.lines.contains { $0.contains("goes on with the state in its memory") })
+        #expect(machine.exit == nil && machine.lines.contains { $0.contains("continues from its in-memory state") })
         #expect(!machine.lines.contains { $0.contains("empty directory") })
         #expect(call("KV.STATUS", machine, cluster).contains("a part of the log can't be read"))
         #expect(call("SET new 1", machine, cluster) == "+OK\r\n")
@@ -86,7 +86,7 @@ import Testing
         cluster.published = { machine, name in machine.disk.files[name]?[5_000] ^= 1 }
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the state file"))
         cluster.run(milliseconds: 200)
-        try #require(machine.lines.contains { $0.contains("a state file is not what was written") })
+        try #require(machine.lines.contains { $0.contains("a state file failed verification") })
         cluster.published = { _, _ in }
         return (cluster, machine)
     }
@@ -101,7 +101,7 @@ import Testing
     @Test(arguments: [false, true])
     func stateFilesAreWrittenUntilOneReachesTheLog(isStopped: Bool) throws {
         let (cluster, machine) = try withoutStateFile()
-        #expect(call("KV.STATUS", machine, cluster).contains("that the log begins behind is damaged"))
+        #expect(call("KV.STATUS", machine, cluster).contains("that the log depends on is damaged"))
         if isStopped { machine.node?.handle(.shutdownRequested, now: cluster.now, into: &machine.effects) }
         cluster.run(milliseconds: 10_200)
         #expect(machine.exit == (isStopped ? 0 : nil))
@@ -123,7 +123,7 @@ import Testing
         cluster.refusesReads = { $0.text.hasPrefix("state-") }
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster).contains("ERR Error trying to load the state file"))
         cluster.run(milliseconds: 200)
-        try #require(machine.lines.contains { $0.contains("a state file is not what was written") })
+        try #require(machine.lines.contains { $0.contains("a state file failed verification") })
         cluster.refusesReads = { _ in false }
         cluster.crash(0)
         try cluster.start(machine)
@@ -166,7 +166,7 @@ import Testing
         try cluster.start(away)
         cluster.run(milliseconds: 1_500)
         #expect(machine.exit == nil)
-        #expect(machine.lines.contains { $0.contains("has taken the place") }, "\(machine.lines.suffix(9))")
+        #expect(machine.lines.contains { $0.contains("has replaced the unreadable part") }, "\(machine.lines.suffix(9))")
         #expect(away.node?.stateFilesInstalled == 1)
         #expect(away.node?.machine.digest() == machine.node?.machine.digest())
         cluster.refusesReads = { _ in false }

@@ -50,7 +50,7 @@ import Testing
                 #expect(cluster.ask("INCR n", cluster.machines[leader]) == ":\(number)\r\n")
                 let answer = cluster.ask("KV.MEMBER REMOVE \(id)", cluster.machines[leader], milliseconds: 100)
                 if answer == "+OK\r\n" { break }
-                #expect(answer.hasPrefix("-TRYAGAIN the node leads and hands the leadership"), "\(answer)")
+                #expect(answer.hasPrefix("-TRYAGAIN this node is transferring leadership to node"), "\(answer)")
             }
             cluster.run(milliseconds: 3_000)
             let machine = cluster.machines[id - 1]
@@ -61,7 +61,7 @@ import Testing
         #expect(cluster.elect() == 3)
         #expect(voters(cluster.machines[3]) == [4])
         #expect(cluster.ask("GET n", cluster.machines[3]).hasSuffix("\(number)\r\n"))
-        #expect(cluster.ask("KV.MEMBER REMOVE 4", cluster.machines[3]).hasPrefix("-ERR the last node that votes"))
+        #expect(cluster.ask("KV.MEMBER REMOVE 4", cluster.machines[3]).hasPrefix("-ERR the last voter"))
     }
 
     /// It was down, and its directory knows nothing of it. Those with a smaller id are dialled by the others, which don't any more.
@@ -161,7 +161,7 @@ import Testing
         #expect(voters(leader) == [1, 2, 3])
         #expect(
             (fourth.lines + leader.lines).contains {
-                $0.contains("holds a cluster of its own") || $0.contains("began a cluster of its own")
+                $0.contains("holds a cluster of its own") || $0.contains("started its own cluster")
             })
         cluster.crash(3)
         try cluster.start(fourth)

@@ -129,6 +129,6 @@ import Testing
         node.handle(.peerProven(link, node: NodeID(3), by: .certificate), now: cluster.now, into: &machine.effects)
         node.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
         #expect(machine.effects.closePeers == [link])
-        #expect(node.output(of: link)?.view.text.contains("hello as node 2, and has proven to be node 3") == true)
+        #expect(node.output(of: link)?.view.text.contains("claims to be node 2, but authenticated as node 3") == true)
     }
 }

@@ -85,7 +85,7 @@ import Testing
                 && machine.node?.components.archive[whole]?.partBytes == nil)
         let given = try self.id(call("KV.SNAPSHOT TAKE CAUSAL", cluster, machine, client))
         #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "+OK\r\n")
-        #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "-ERR the snapshot is over\r\n")
+        #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "-ERR the snapshot has finished\r\n")
     }
 
     /// A restoration counts on a part's log to have all that its node acknowledged.
@@ -230,7 +230,8 @@ import Testing
         }
         #expect(!fetch(id, "MANIFEST", cluster, machine, client).isEmpty)
         #expect(
-            call("KV.SNAPSHOT FETCH \(id) PART 1 4096", cluster, machine, client).hasPrefix("-ERR offset and count are multiples")
+            call("KV.SNAPSHOT FETCH \(id) PART 1 4096", cluster, machine, client).hasPrefix(
+                "-ERR offset and count must be multiples")
         )
     }
 

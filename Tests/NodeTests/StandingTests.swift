@@ -45,13 +45,13 @@ import Testing
         try cluster.start(machine)
         cluster.run(milliseconds: 100)
         #expect(machine.node?.raft.isReturning == true)
-        #expect(machine.lines.contains { $0.contains("remembers more of this node than it does itself") })
+        #expect(machine.lines.contains { $0.contains("reports that this node lost data") })
         let client = cluster.connect(machine)
         cluster.run(milliseconds: 5_000)
         cluster.send("GET a\r\nSET a 3\r\nPING\r\n", client, machine)
         cluster.run(milliseconds: 10)
         let answers = cluster.take(client, machine)
-        #expect(answers.hasPrefix("-LOADING this node came back") && answers.hasSuffix("+PONG\r\n") && !answers.contains("OK"))
+        #expect(answers.hasPrefix("-LOADING this node lost data") && answers.hasSuffix("+PONG\r\n") && !answers.contains("OK"))
 
         // The one member that has the write goes down, and the one that never had it comes back.
         cluster.crash(leader)
@@ -202,7 +202,7 @@ import Testing
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.9:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
         #expect(machine.effects.closePeers == [link])
-        #expect(machine.effects.log.contains { $0.message.contains("node 3 is here already, in run \(run)") })
+        #expect(machine.effects.log.contains { $0.message.contains("node 3 is already connected, as incarnation \(run)") })
         machine.node?.handle(.peerClosed(link), now: cluster.now, into: &machine.effects)
         machine.effects.closePeers.removeAll()
         cluster.run(milliseconds: 500)
@@ -269,7 +269,7 @@ import Testing
         cluster.run(milliseconds: 1_000)
         #expect(cluster.machines[2].node?.raft.leader == nil && cluster.leader != nil)
         for machine in cluster.machines {
-            #expect(machine.lines.contains { $0.contains("carries out other commands than release") })
+            #expect(machine.lines.contains { $0.contains("executes commands differently from release") })
         }
     }
 
@@ -283,7 +283,7 @@ import Testing
         cluster.silent = [cut]
         cluster.run(milliseconds: 3_000)
         for machine in cluster.machines {
-            #expect(machine.lines.contains { $0.contains("nothing came for") })
+            #expect(machine.lines.contains { $0.contains("received nothing for") })
         }
         cluster.silent = []
         cluster.run(milliseconds: 1_500)

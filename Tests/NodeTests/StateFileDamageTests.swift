@@ -146,7 +146,7 @@ import Testing
         }
         try cluster.start(away)
         cluster.run(milliseconds: 300)
-        #expect(away.lines.contains { $0.contains("a term that this node has not heard of yet") }, "\(away.lines)")
+        #expect(away.lines.contains { $0.contains("its last term is newer than this node's term") }, "\(away.lines)")
         #expect(!machine.lines.contains { $0.contains("is damaged") } && away.node?.stateFilesInstalled == 0)
         machine.disk.files.merge(files.filter { machine.stateFiles.contains($0.key) }) { $1 }
         cluster.run(milliseconds: 1_000)

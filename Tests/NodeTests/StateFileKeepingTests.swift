@@ -169,8 +169,8 @@ import Testing
         #expect(leader.disk.files[name] == nil && node.components.store.toDiscard.isEmpty)
         // It is told that the file is gone, and begins with another one at once.
         cluster.run(milliseconds: 300)
-        #expect(away.lines.contains { $0.contains("has not got it any more") })
-        #expect(away.lines.count { $0.contains("fetches a state file") } == 2 && away.node?.stateFilesInstalled == 1)
+        #expect(away.lines.contains { $0.contains("no longer has it") })
+        #expect(away.lines.count { $0.contains("fetching a state file") } == 2 && away.node?.stateFilesInstalled == 1)
     }
 
     @Test func aFileIsNotRemovedWhileDebugReloadReadsIt() throws {
@@ -231,7 +231,7 @@ import Testing
         cluster.run(milliseconds: 2_000)
         #expect(away.node?.stateFilesInstalled == 1)
         #expect(leader.reads.filter { $0.name == file }.map(\.offset).min() == received, "what came is not asked for again")
-        #expect(away.lines.count { $0.contains("fetches a state file") } == 1)
+        #expect(away.lines.count { $0.contains("fetching a state file") } == 1)
     }
 
     @Test func aFetchThatFailedIsTriedAgainAfterADelay() throws {
@@ -248,7 +248,7 @@ import Testing
         away.roomForGrowing = 0
         try cluster.start(away)
         cluster.run(milliseconds: 3_900)
-        let attempts = away.lines.count { $0.contains("fetches a state file") }
+        let attempts = away.lines.count { $0.contains("fetching a state file") }
         #expect(attempts >= 3 && attempts <= 4, "one attempt a second, not \(attempts) in four")
         #expect(away.lines.contains { $0.contains("can't use the state file") && $0.contains("the disk is full") })
         #expect(away.node?.stateFilesInstalled == 0 && away.exit == nil)

@@ -107,7 +107,7 @@ import Testing
             try cluster.start(machine)
             Issue.record("a log without its beginning was accepted")
         } catch let error as StorageError {
-            #expect("\(error)".contains("is missing: the log begins behind it"), "\(error)")
+            #expect("\(error)".contains("is missing: the log starts after it"), "\(error)")
         }
     }
 
@@ -204,7 +204,7 @@ import Testing
         cluster.holds = { machine, action in if case .read = action { machine === leader } else { false } }
         try cluster.start(behind)
         cluster.run(milliseconds: 600)
-        try #require(behind.lines.contains { $0.contains("fetches a state file") })
+        try #require(behind.lines.contains { $0.contains("fetching a state file") })
         cluster.crash(Int(leader.id.rawValue) - 1)
         cluster.run(milliseconds: 4_000)
         #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
@@ -256,7 +256,7 @@ import Testing
         // The node does it by itself, and then says no more that anything is wrong.
         cluster.send("INFO persistence\r\n", client, machine)
         cluster.run(milliseconds: 9_000)
-        #expect(cluster.take(client, machine).contains("storage_warning:the last state file was given up"))
+        #expect(cluster.take(client, machine).contains("storage_warning:writing the last state file failed"))
         cluster.run(milliseconds: 1_500)
         cluster.send("INFO persistence\r\n", client, machine)
         cluster.run(milliseconds: 5)

@@ -166,7 +166,7 @@ import Testing
         let second = scene.cluster.connect(scene.machine)
         #expect(scene.call(["MULTI", "SET a " + String(repeating: "x", count: 60)], first) == ["+OK", "+QUEUED"])
         let refused = scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second)
-        #expect(refused[1].hasPrefix("-ERR the transactions that wait for EXEC at this node have 64 bytes"))
+        #expect(refused[1].hasPrefix("-ERR the transactions queued on this node use 64 bytes"))
         #expect(refused[2].hasPrefix("-EXECABORT"))
         scene.cluster.disconnect(first, scene.machine)
         #expect(scene.machine.node?.components.transactions.queuedBytes == 0)

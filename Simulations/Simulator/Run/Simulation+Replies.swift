@@ -42,7 +42,7 @@ extension Simulation {
             throw Violation(.reply, "client \(client.index) gets a reply that it did not ask for: \(reply)")
         }
         // A script that waits seconds for a majority's order has its node refuse even what needs no leader, as Redis does.
-        var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is at work") }
+        var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is running") }
         switch expectation {
         case .echo where isBusy, .pong where isBusy: break
         case .setup where isBusy: hangUp(client)

@@ -126,9 +126,9 @@ extension Simulation {
             return
         case .error where reply.isError("ERR 8 snapshots are open already"): return
         // A script waits for its next order for as long as there is no majority.
-        case .error where reply.isError("BUSY a script is at work"): return
+        case .error where reply.isError("BUSY a script is running"): return
         // A node that gets its state back does not know the users yet.
-        case .error where reply.isError("LOADING this node came back"): return
+        case .error where reply.isError("LOADING this node lost data"): return
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")

@@ -184,7 +184,7 @@ final class Authenticator: NodeComponent {
         guard let user = users.known[name: credentials.name], user.accepts(credentials.hash) else {
             throttle.failed(throttleKey(credentials, connection), at: context.now.instant)
             denials.note(Denial(.auth, ByteView("AUTH"), user: credentials.name), .toplevel, connection)
-            denials.logRefusedLogin(connection, "wrong name or password; ACL LOG has more")
+            denials.logRefusedLogin(connection, "wrong name or password; see ACL LOG")
             clients.replyError(connection, "WRONGPASS invalid username-password pair or user is disabled.")
             return false
         }

@@ -13,7 +13,7 @@ final class CommandAdmission {
 
     private static let protectedModeError: String =
         "DENIED this node runs in protected mode: the user 'default' has no password, so only clients on the loopback interface are served. From "
-        + "there, set a password (CONFIG SET requirepass), or let everybody in (CONFIG SET protected-mode no); or start kvd with --requirepass-file or --aclfile"
+        + "there, set a password (CONFIG SET requirepass), or allow all clients (CONFIG SET protected-mode no); or start kvd with --requirepass-file or --aclfile"
 
     private let context: NodeContext
     private let disk: Disk
@@ -132,7 +132,7 @@ final class CommandAdmission {
     private var loadingError: String {
         let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.machine.clusterVersion < .third
         return "LOADING this node does not have the cluster's users yet, the command was not executed"
-            + (isTooOld ? "; there are users when all nodes run a release that has them" : "")
+            + (isTooOld ? "; ACL users are available when all nodes run a release that supports them" : "")
     }
 
     // MARK: passwords
@@ -150,7 +150,7 @@ final class CommandAdmission {
         case .once where context.traits.wrapsSecrets(command, arguments):
             return refuse(
                 command, arguments, connection,
-                "ERR KV.ONCE is for commands on data, and for none that may hold a password; nothing was executed")
+                "ERR KV.ONCE only accepts data commands that can't contain a password; nothing was executed")
         case .setParameter where (1..<arguments.count).contains(where: { arguments[$0].equalsIgnoringCase("requirepass") }):
             return refuse(command, arguments, connection, "ERR 'requirepass' is set with CONFIG SET")
         case .dryRun where connection.transaction == nil && context.traits.wrapsSecrets(command, arguments):

@@ -48,7 +48,7 @@ final class UserDirectory: NodeComponent {
     var warning: String {
         let host: String = context.options.server.clientAddress
         if host.isEmpty || ClientAddress.isLoopback(host) || isProtected || !known.standard.isOpen { return "" }
-        return "whoever reaches this node is let in without a password: set one with CONFIG SET requirepass"
+        return "any client that reaches this node can connect without a password: set one with CONFIG SET requirepass"
     }
 
     func beforeProposing() {
@@ -62,7 +62,7 @@ final class UserDirectory: NodeComponent {
             isLoaded = true
             if let first, first.text != replica.machine.users.text {
                 context.log(
-                    .notice, "the cluster has other users or passwords than this node was started with: the cluster's count")
+                    .notice, "this node was started with users or passwords that differ from the cluster's; using the cluster's")
             }
             return usersChanged()
         }

@@ -168,7 +168,8 @@ final class BlockedClients: NodeComponent {
     private func closeUnanswered(_ connection: ClientConnection) {
         context.log(
             .notice,
-            "closed client \(connection.address): what was taken out for it goes back, as this node ends or was not heard of")
+            "closed client \(connection.address): the element popped for it is put back, because this node is stopping or was unreachable"
+        )
         clients.close(connection, .afterOutput)
     }
 }

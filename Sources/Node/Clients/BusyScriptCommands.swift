@@ -53,7 +53,7 @@ final class BusyScriptCommands {
         if connection.isIdle { connection.lastCommandAt = context.now.instant }
         return clients.refuseInOrder(
             connection,
-            scripts.busyError + (local == .snapshotTake ? " No snapshot can record the state in the middle of a script." : ""))
+            scripts.busyError + (local == .snapshotTake ? " A snapshot can't be taken while a script is running." : ""))
     }
 
     /// Whether a command outside of a transaction is answered without waiting for the script.
@@ -81,7 +81,7 @@ final class BusyScriptCommands {
         let machine: StateMachine = replica.machine
         if machine.scriptAtWork?.isFunction != isFunction {
             let other: String =
-                isFunction ? "a script is at work: SCRIPT KILL ends it" : "a function is at work: FUNCTION KILL ends it"
+                isFunction ? "a script is running: use SCRIPT KILL" : "a function is running: use FUNCTION KILL"
             return clients.replyError(connection, "BUSY \(other).")
         }
         guard let script = machine.scriptInLog else {
@@ -92,7 +92,7 @@ final class BusyScriptCommands {
         if !machine.scriptTakesOrders {
             return clients.replyError(
                 connection,
-                "UNKILLABLE the script began while there were nodes of an earlier release. It ends at the latest with "
+                "UNKILLABLE the script started while some nodes ran an older release. It runs until it finishes or reaches "
                     + "script-max-instructions.")
         }
         if replica.isRefusingCommands { return clients.replyError(connection, replica.refusal) }

@@ -236,6 +236,6 @@ final class ClientReplies: ReplySink {
         if closed == 0 { return }
         context.log(
             .warning,
-            "closed \(closed) clients: their commands were executed while this node was behind, their replies are not known here")
+            "closed \(closed) clients: their commands were executed while this node was lagging, so it has no replies")
     }
 }

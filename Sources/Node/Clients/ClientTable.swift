@@ -221,7 +221,7 @@ final class ClientTable: NodeComponent {
         let reason: String =
             connection.isSlowReader
             ? "and it does not read its replies"
-            : connection.isBlocked ? "behind a command that waits for data" : "and hold no whole command"
+            : connection.isBlocked ? "queued after a blocking command" : "and contain no complete command"
         context.log(
             .warning,
             "closed client \(connection.address): \(connection.input.count) bytes of input are over the limit of \(bytesMax), \(reason)"

@@ -125,7 +125,7 @@ final class ConnectionEvents: NodeComponent {
         where !connection.isClosing && connection.isIdle && !connection.isMonitor && !subscribers.isSubscribed(connection)
             && now - connection.lastCommandAt > .milliseconds(UInt64(seconds) * 1000)
         {
-            context.log(.debug, "closed client \(connection.address): silent for longer than \(seconds) s")
+            context.log(.debug, "closed client \(connection.address): idle for longer than \(seconds) s")
             clients.closeAfterReply(connection)
         }
     }

@@ -51,7 +51,7 @@ final class DeliveryRouter {
                 for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
             case .denied(let place): denials.noteDeniedByStateMachine(at: place)
             case .log(let level, let range):
-                context.log(level < 2 ? .debug : level == 2 ? .notice : .warning, "a script says: \(bytes(range).text)")
+                context.log(level < 2 ? .debug : level == 2 ? .notice : .warning, "script log: \(bytes(range).text)")
             case .called(let command, let database, let hasFailed, let range):
                 // Commands of an earlier incarnation count for no client.
                 if item != nil && !isOwn { continue }
@@ -77,10 +77,10 @@ final class DeliveryRouter {
                 replica.machine.sendMissed(to: context.reference(to: connection), after: sequence)
                 deliver()
             }
-            return context.log(.notice, "sent \(all.count) clients that listen what was published while this node was behind")
+            return context.log(.notice, "sent \(all.count) subscribers the messages published while this node was lagging")
         }
         for connection in all { clients.close(connection, .afterOutput) }
         context.log(
-            .warning, "closed \(all.count) clients that listen to channels: messages were published while this node was behind")
+            .warning, "closed \(all.count) subscribers: they missed messages published while this node was lagging")
     }
 }

@@ -27,8 +27,8 @@ final class HTTPRequestFilter {
         loggedAt = context.now.instant
         context.log(
             .warning,
-            "closed client \(connection.address): it sends HTTP (POST or Host:), as a web page can make any browser do; keep the port from "
-                + "others (\(context.statistics.foreignRequests) such connections so far)")
+            "closed client \(connection.address): it sends HTTP (POST or Host:), possibly a cross-protocol attack from a web page; restrict access to "
+                + "this port (\(context.statistics.foreignRequests) such connections so far)")
         return true
     }
 

@@ -26,7 +26,7 @@ final class OutageDisconnects: NodeComponent {
         if !waiting.isEmpty {
             context.log(
                 .warning,
-                "closed \(waiting.count) connections of clients whose commands have no outcome yet: no leader is known, and they may still be carried out"
+                "closed \(waiting.count) client connections with commands in flight: no leader is known, and the commands may still be executed"
             )
         }
         context.statistics.clientsClosedForUnknown += UInt64(waiting.count)

@@ -127,7 +127,7 @@ final class Subscribers: NodeComponent {
         }
         context.log(
             .warning,
-            "closed client \(connection.address): it does not read the messages that it listens to; \(bytes) bytes wait for it, \(reason) (client-output-buffer-limit pubsub)"
+            "closed client \(connection.address): slow subscriber with \(bytes) bytes of pending output, \(reason) (client-output-buffer-limit pubsub)"
         )
         connection.hasLostOutput = true
         clients.closeForOutputLimit(connection)

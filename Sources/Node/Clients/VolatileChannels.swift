@@ -61,7 +61,7 @@ final class VolatileChannels {
         var reader = ByteReader(payload)
         guard let kind = reader.integer(UInt8.self), kind <= 1, let count = reader.integer(UInt32.self),
             let channel = reader.bytes(Int(count)), let message = reader.bytes(reader.remaining)
-        else { return transport.close(link, because: "a message to a channel is malformed") }
+        else { return transport.close(link, because: "a pub/sub message is malformed") }
         _ = replica.machine.publishVolatile(channel, message, isShard: kind == 1)
         deliveries.deliver()
     }

@@ -50,11 +50,11 @@ final class Shutdown: NodeComponent {
         activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now
         // The pause after a failed state file may be longer than that.
         if store.isStateOnlyInMemory { store.retryAt = now }
-        context.log(.notice, "stopping: no new commands are taken, what is on its way is answered first")
+        context.log(.notice, "stopping: refusing new commands and finishing those in flight")
         if replica.raft.role == .leader, !transport.connectedPeers.isEmpty,
             case .started(let successor) = replica.transferLeadership(to: nil)
         {
-            context.log(.info, "handing leadership to node \(successor)")
+            context.log(.info, "transferring leadership to node \(successor)")
         }
         context.isTurnWanted = true
     }
@@ -72,7 +72,7 @@ final class Shutdown: NodeComponent {
         }
         for connection in clients.ordered where !connection.isClosing { clients.close(connection, .afterOutput) }
         if store.isStateOnlyInMemory {
-            context.log(.error, "stops without a state file that it could start from: \(view.storageWarning)")
+            context.log(.error, "stopping without a state file to restart from: \(view.storageWarning)")
         }
         context.effects.exit = 0
     }

@@ -103,7 +103,7 @@ package struct StateRecovery {
     package func requireReach(base: LogIndex) throws(StorageError) {
         let reached = files.last?.index ?? .zero
         if base <= reached { return }
-        let lack = "the log begins behind entry \(base), and no other state file reaches it"
+        let lack = "the log starts after entry \(base), and no other state file reaches it"
         for (_, error) in unusable {
             if case .damaged(let file, let offset, let reason) = error {
                 throw .damaged(file: file, offset: offset, reason: "\(reason); \(lack)")
@@ -111,7 +111,7 @@ package struct StateRecovery {
         }
         throw .damaged(
             file: StateFileFormat.fileName(group: group, index: base).text, offset: 0,
-            reason: "a state file through entry \(base) or later is missing: the log begins behind it"
+            reason: "a state file through entry \(base) or later is missing: the log starts after it"
                 + (reached > .zero ? ", and the newest one here ends with entry \(reached)" : ""))
     }
 }

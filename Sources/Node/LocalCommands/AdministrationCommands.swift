@@ -39,15 +39,15 @@ struct AdministrationCommands: LocalCommandFamily {
         if let target, target == raft.leader { return connection.writer.ok() }
         switch replica.transferLeadership(to: target) {
         case .started(let successor):
-            context.log(.notice, "handing leadership to node \(successor), as asked by \(connection.address)")
+            context.log(.notice, "transferring leadership to node \(successor), requested by \(connection.address)")
             context.isTurnWanted = true
             connection.writer.ok()
         case .notLeader(let hint):
             replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
         case .noCandidate:
-            replyError("ERR no other node is connected and up to date: leadership stays here")
+            replyError("ERR no other node is connected and up to date: leadership was not transferred")
         case .alreadyInProgress:
-            replyError("ERR leadership is already being handed on")
+            replyError("ERR a leadership transfer is already in progress")
         }
     }
 
@@ -79,10 +79,10 @@ struct AdministrationCommands: LocalCommandFamily {
     private static let debugHelp = [
         "DIGEST", "    A digest of all keys and values.",
         "DIGEST-VALUE <key> [<key> ...]", "    Digests of the values of keys.",
-        "OBJECT <key>", "    How a value is kept.",
-        "PROTOCOL <type>", "    A value of a type of the protocol.",
-        "RELOAD", "    Read this node's log back from disk, apply it anew and compare the states.",
+        "OBJECT <key>", "    Show how a value is stored.",
+        "PROTOCOL <type>", "    Reply with a test value of the given RESP type.",
+        "RELOAD", "    Read this node's log back from disk, replay it and compare the states.",
         "SET-ACTIVE-EXPIRE <0|1>", "    Turn the removal of expired keys off and on, in the whole cluster.",
-        "SLEEP <seconds>", "    Delay this connection (the node goes on).",
+        "SLEEP <seconds>", "    Delay this connection (the node keeps running).",
     ]
 }

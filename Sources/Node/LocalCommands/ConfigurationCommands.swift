@@ -127,6 +127,6 @@ struct ConfigurationCommands: LocalCommandFamily {
         "GET <pattern>", "    Return parameters matching the glob-like <pattern> and their values.",
         "SET <directive> <value>", "    Set the configuration <directive> to <value>.",
         "RESETSTAT", "    Reset statistics reported by the INFO command.",
-        "REWRITE", "    Rewrite the configuration file; nodes have none.",
+        "REWRITE", "    Not supported: kvd never writes its configuration file.",
     ]
 }

@@ -54,7 +54,7 @@ struct DiagnosisCommands: LocalCommandFamily {
 
     static let slowLogHelp = [
         "GET [<count>]", "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
-        "    Entries are made of:", "    id, timestamp, time in microseconds from taking to answering, arguments array,",
+        "    Entries are made of:", "    id, timestamp, latency in microseconds, arguments array,",
         "    client IP and port, client name",
         "LEN", "    Return the length of the slowlog.",
         "RESET", "    Reset the slowlog.",
@@ -129,8 +129,8 @@ struct DiagnosisCommands: LocalCommandFamily {
             text += "\(event.name): \(event.samples.count) delays (mean \(mean) ms, longest \(event.longest) ms). "
             text +=
                 event.name == "log-write"
-                ? "The disk took long to make the log durable: other work on it, or a slow disk.\n"
-                : "A command waited for the log, for other commands or for itself: see SLOWLOG GET, and KV.STATUS for the log.\n"
+                ? "Log fsync was slow: the disk is slow or busy with other work.\n"
+                : "A command was slow, or waited for the log or for other commands: see SLOWLOG GET, and KV.STATUS for the log.\n"
         }
         reply(text)
     }
@@ -173,7 +173,7 @@ struct DiagnosisCommands: LocalCommandFamily {
         "LATEST", "    Return the latest latency samples for all events.",
         "RESET [<event> ...]", "    Reset latency data of one or more <event> classes.",
         "    (default: reset all data for all event classes)",
-        "HISTOGRAM [COMMAND ...]", "    Return a cumulative distribution of commands' times from taking to answering.",
+        "HISTOGRAM [COMMAND ...]", "    Return a cumulative distribution of command latencies.",
     ]
 }
 

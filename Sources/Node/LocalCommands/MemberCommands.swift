@@ -72,12 +72,12 @@ struct MemberCommands: LocalCommandFamily {
         let address = arguments[2]
         guard isPeerAddress(address) else {
             return replyError(
-                "ERR the address of a member is where other nodes reach it, as host:port, and has at most 255 letters"
+                "ERR the address of a member must be its peer address, as host:port, of at most 255 characters"
             )
         }
         if let member = member(takingClientsAt: address.text) {
             return replyError(
-                "ERR node \(member) takes clients at this address; give the new node's peer address (its --peer-listen)")
+                "ERR node \(member) serves clients at this address; give the new node's peer address (its --peer-listen)")
         }
         if change(.add(address: address.text)) {
             connection.writer.integer(Int64(raft.configuration.newestID.rawValue))
@@ -120,22 +120,22 @@ struct MemberCommands: LocalCommandFamily {
         for member in raft.configuration.members { known[member] = node.membership.address(of: member) }
         switch replica.changeMembers(change, addresses: known) {
         case .appended:
-            context.log(.notice, "\(Self.text(change)), as asked by \(connection.address)")
+            context.log(.notice, "\(Self.text(change)), requested by \(connection.address)")
             context.isTurnWanted = true
             return true
         case .notLeader(let hint):
             replyError(hint.map { "NOTLEADER node \($0) leads: ask it" } ?? "NOTLEADER no leader is known")
         case .busy:
-            replyError("TRYAGAIN an earlier change of the members, or the election, is not finished yet")
+            replyError("TRYAGAIN a membership change or an election is still in progress")
         case .leads: handOver()
         case .unknown: replyError("ERR no such node in this cluster")
         case .taken(let member): replyError("ERR node \(member) has this address already")
         case .full: replyError("ERR a cluster has at most \(Configuration.membersMax) members: remove one first")
-        case .lastVoter: replyError("ERR the last node that votes can't be removed")
+        case .lastVoter: replyError("ERR the last voter can't be removed")
         case .standstill(let silent):
             let names = silent.map { "node \($0)" }.joined(separator: " and ")
             replyError(
-                "ERR without \(names), which can't be counted on now, the changed cluster would have no majority: start it, or remove it first"
+                "ERR without \(names) (unavailable now), the changed cluster would have no majority: start it, or remove it first"
             )
         }
         return false
@@ -146,28 +146,29 @@ struct MemberCommands: LocalCommandFamily {
         switch replica.transferLeadership(to: nil) {
         case .started(let successor):
             context.log(
-                .notice, "handing leadership to node \(successor), which is to remove this one, as asked by \(connection.address)"
+                .notice,
+                "transferring leadership to node \(successor) before removing this node, requested by \(connection.address)"
             )
             context.isTurnWanted = true
-            replyError("TRYAGAIN the node leads and hands the leadership to node \(successor): ask that one")
+            replyError("TRYAGAIN this node is transferring leadership to node \(successor): retry there")
         case .alreadyInProgress, .notLeader:
-            replyError("TRYAGAIN the node hands the leadership on: ask the next leader")
+            replyError("TRYAGAIN this node is transferring leadership: retry on the next leader")
         case .noCandidate:
-            replyError("ERR the node leads, and no other one is connected and up to date that could take over")
+            replyError("ERR this node is the leader, and no other node is connected and up to date to take over")
         }
     }
 
     private static func text(_ change: MembershipChange) -> String {
         switch change {
         case .add(let address): "a node at \(address) is added"
-        case .promote(let node): "node \(node) gets a vote"
+        case .promote(let node): "node \(node) becomes a voter"
         case .remove(let node): "node \(node) is removed"
         }
     }
 
     static let memberHelp = [
-        "ADD <host:port>", "    Add a node that other nodes reach there; returns its id.",
+        "ADD <host:port>", "    Add a node with this peer address and return its ID.",
         "LIST", "    Return the members of the cluster.",
-        "REMOVE <node>", "    Remove a node for good.",
+        "REMOVE <node>", "    Remove a node permanently.",
     ]
 }

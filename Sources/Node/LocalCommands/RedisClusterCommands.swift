@@ -40,7 +40,7 @@ struct RedisClusterCommands: LocalCommandFamily {
     /// and heard that it is alone. Maps of slots are always given: clients of Cluster ask for them on any of their connections.
     private func objectionToCluster(_ local: LocalCommand) -> String? {
         let disabled = "ERR This instance has cluster support disabled"
-        if connection.database != 0 { return disabled + " for a connection with another database than 0" }
+        if connection.database != 0 { return disabled + " for a connection that selected a database other than 0" }
         if connection.mode == .standalone && (local == .clusterNodes || local == .clusterInfo) {
             return disabled + " for a connection that has asked INFO or CONFIG before: open a new one"
         }
@@ -175,7 +175,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         "LINKS", "    List the connections with the other nodes.",
         "MYID", "    Return the name of this node.",
         "MYSHARDID", "    Return the name of the one shard.",
-        "NODES", "    List the nodes that take clients, as lines.",
+        "NODES", "    List the nodes that serve clients, one per line.",
         "REPLICAS <node-id>", "    List the replicas of <node-id>, as lines.",
         "SHARDS", "    List the one shard with its nodes.",
         "SLOTS", "    List the one range of slots with its nodes.",

@@ -82,9 +82,9 @@ struct ReplicationCommands: LocalCommandFamily {
     private func refuseReplication(_ local: LocalCommand) {
         let advice =
             switch local {
-            case .failover: "KV.TRANSFER-LEADER (or 'kvctl transfer-leader') hands leadership on"
+            case .failover: "KV.TRANSFER-LEADER (or 'kvctl transfer-leader') transfers leadership"
             case .sync, .psync, .replconf: "'kvctl export' writes the data into an RDB file, 'kvctl snapshot take' a backup"
-            default: "the nodes of a cluster are named when it is started"
+            default: "use 'kvctl member' to add or remove nodes"
             }
         replyError("ERR \(local.rawValue.uppercased()) is not supported: nodes replicate by Raft; \(advice)")
     }

@@ -114,7 +114,7 @@ struct SentinelCommands: LocalCommandFamily {
         "MASTER <master-name>", "    Describe that node.",
         "MASTERS", "    Describe it under each of the cluster's names.",
         "MYID", "    Return the name of this node.",
-        "REPLICAS <master-name>", "    Describe the other nodes that take clients.",
+        "REPLICAS <master-name>", "    Describe the other nodes that serve clients.",
         "SENTINELS <master-name>", "    Describe the nodes besides this one.",
     ]
 }

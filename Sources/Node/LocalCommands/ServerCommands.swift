@@ -35,13 +35,13 @@ struct ServerCommands: LocalCommandFamily {
         let used = machine.usedMemory
         let resident = context.driverStatistics.residentBytes
         if used < 5 << 20 {
-            return reply("This node uses little memory: there is nothing to say about it yet.\n")
+            return reply("This node uses too little memory for a useful report.\n")
         }
         var text = ""
         if resident > used * 2 + (512 << 20) {
             text +=
-                "The process occupies \(resident >> 20) MiB for \(used >> 20) MiB of data: memory that was freed and not given back yet, "
-                + "or the cache of the log for nodes that lag (KV.STATUS).\n"
+                "The process occupies \(resident >> 20) MiB for \(used >> 20) MiB of data: freed memory not yet returned to the OS, "
+                + "or the log cache for lagging nodes (KV.STATUS).\n"
         }
         if let worst = node.clients.all.max(by: { $0.output.count < $1.output.count }), worst.output.count > 32 << 20 {
             text +=
@@ -73,7 +73,7 @@ struct ServerCommands: LocalCommandFamily {
     private func refuse(_ local: LocalCommand) {
         if local == .migrate {
             return replyError(
-                "ERR MIGRATE is not supported: a node speaks only to the nodes of its cluster; DUMP and RESTORE move a value, 'kvctl export' and 'kvctl import' all of them"
+                "ERR MIGRATE is not supported: nodes only connect to their own cluster; use DUMP and RESTORE for one key, or 'kvctl export' and 'kvctl import' for all"
             )
         }
         replyError("ERR MODULE is not supported: a node loads no code; every node has to apply the same commands")
@@ -95,7 +95,7 @@ struct ServerCommands: LocalCommandFamily {
         }
         // A node that is stopping takes no commands any more, so this one came before.
         if seen.contains("abort") { return replyError("ERR No shutdown in progress.") }
-        context.log(.notice, "client \(connection.address) asked for the end of this node (SHUTDOWN)")
+        context.log(.notice, "client \(connection.address) asked this node to exit (SHUTDOWN)")
         shutdown.begin()
     }
 

@@ -60,7 +60,7 @@ struct SnapshotCommands: LocalCommandFamily {
             // What Raft decided to send before the record belongs before the markers on the channels.
             driver.drain()
             let id = try snapshots.begin(request)
-            context.log(.notice, "snapshot \(id) has begun, as asked by \(connection.address)")
+            context.log(.notice, "snapshot \(id) started, requested by \(connection.address)")
             connection.writer.bulk(text: "\(id)")
         } catch {
             replyError("ERR \(error)")
@@ -74,7 +74,7 @@ struct SnapshotCommands: LocalCommandFamily {
         if archive[id] == nil { return replyError(Self.noSuchSnapshot) }
         replyError(
             archive[id]?.outcome == nil
-                ? "ERR node \(id.initiator) began this snapshot: only it can abort it" : "ERR the snapshot is over")
+                ? "ERR node \(id.initiator) started this snapshot: only it can abort it" : "ERR the snapshot has finished")
     }
 
     /// KV.SNAPSHOT LIST: of each snapshot, oldest first, what STATUS begins with.
@@ -123,7 +123,7 @@ struct SnapshotCommands: LocalCommandFamily {
             return replyError(Self.noSuchSnapshot)
         }
         if !item.isOver || parts.isWriting(id) {
-            return replyError("ERR the snapshot is not over")
+            return replyError("ERR the snapshot is still in progress")
         }
         archive.remove(id)
         connection.writer.ok()
@@ -145,7 +145,7 @@ struct SnapshotCommands: LocalCommandFamily {
             Int(offset) % block == 0, Int(count) % block == 0, count <= Self.fetchBytesMax, Int(offset) < size
         else {
             return replyError(
-                "ERR offset and count are multiples of \(block), the count is at most \(Self.fetchBytesMax), the offset is in the file of \(size) bytes"
+                "ERR offset and count must be multiples of \(block), the count at most \(Self.fetchBytesMax), and the offset within the file of \(size) bytes"
             )
         }
         let name = isPart ? SnapshotFile.part(id).name : SnapshotFile.manifest(id).name
@@ -217,13 +217,13 @@ struct SnapshotCommands: LocalCommandFamily {
     private static let noSuchSnapshot = "ERR no such snapshot is known to this node"
 
     static let snapshotHelp = [
-        "ABORT <id>", "    Give up a snapshot that this node began.",
+        "ABORT <id>", "    Abort a snapshot that this node started.",
         "FETCH <id> PART|MANIFEST <offset> <count>", "    Return bytes of a file of this node.",
         "LIST", "    Return the snapshots that this node knows of.",
         "REMOVE <id>", "    Remove the files of this node.",
         "STATUS <id>", "    Return what this node knows of a snapshot.",
         "TAKE [STRICT|CAUSAL] [TIMEOUT <milliseconds>] [WHOLE]",
         "    Begin a snapshot of all nodes. STRICT (the default): a point in real time;",
-        "    CAUSAL: replies are not held. WHOLE: with a part missing it is aborted.",
+        "    CAUSAL: replies are not held. WHOLE: abort if a part is missing.",
     ]
 }

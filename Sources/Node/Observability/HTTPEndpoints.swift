@@ -47,7 +47,7 @@ final class HTTPEndpoints: NodeComponent {
             recorder.rotateRecentTimes()
             recorder.sampleActivity()
             answer(request, HTTPResponse(.ok, type: "application/json", ClusterPicture(view).text))
-        default: answer(request, HTTPResponse(.notFound, "here are / and /health, /ready, /metrics, /cluster.json\n"))
+        default: answer(request, HTTPResponse(.notFound, "not found; try /, /health, /ready, /metrics, /cluster.json\n"))
         }
     }
 
@@ -66,7 +66,9 @@ final class HTTPEndpoints: NodeComponent {
 
     private var reasonNotReady: String? {
         if context.lifecycle.isStopping { return "it is stopping" }
-        if !context.lifecycle.isActive || replica.raft.isReturning || replica.resync != nil { return "it is not whole yet" }
+        if !context.lifecycle.isActive || replica.raft.isReturning || replica.resync != nil {
+            return "it is starting or resyncing"
+        }
         return replica.leader == nil ? "no leader is known" : disk.isStuck ? "its disk is full" : nil
     }
 

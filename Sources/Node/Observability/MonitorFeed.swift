@@ -79,7 +79,7 @@ final class MonitorFeed {
             if monitor.output.count <= limit || gate.isHolding { continue }
             context.log(
                 .warning,
-                "closed client \(monitor.address): it does not read what MONITOR shows; \(monitor.output.count) bytes wait for it, over the limit of \(limit)"
+                "closed client \(monitor.address): slow MONITOR reader with \(monitor.output.count) bytes of pending output, over the limit of \(limit)"
             )
             clients.closeForOutputLimit(monitor)
         }

@@ -146,14 +146,14 @@ final class NodeView {
             digests.conflict,
             store.logDamage.map { "a part of the log can't be read: \($0)" },
             store.lacksFileForLog
-                ? "the state file that the log begins behind is damaged; don't stop the node before there is another" : nil,
-            saver.failure.map { "the last state file was given up: \($0)" },
+                ? "the state file that the log depends on is damaged; don't stop the node until a new one is written" : nil,
+            saver.failure.map { "writing the last state file failed: \($0)" },
             time.warning,
-            space.own.level == .exhausted ? "the node stands still, as its log has no room" : nil,
+            space.own.level == .exhausted ? "the node is stalled: no disk space for its log" : nil,
             space.own.level == .sufficient
                 ? nil
-                : "the disk has \(space.own.free >> 20) MiB left, and this node keeps back \((space.reserve(on: space.own) >> 20) + 1) MiB"
-                    + (space.refused == .nothing ? "" : "; writes are refused until there is room"),
+                : "the disk has \(space.own.free >> 20) MiB free, and this node needs a reserve of \((space.reserve(on: space.own) >> 20) + 1) MiB"
+                    + (space.refused == .nothing ? "" : "; writes are refused until space is freed"),
         ]
         .compactMap { $0 }.joined(separator: "; ")
     }

@@ -55,7 +55,7 @@ final class BusyKeepalive: NodeComponent {
     func take(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let leads = reader.integer(UInt8.self) else {
-            return transport.close(link, because: "a pulse is malformed")
+            return transport.close(link, because: "a busy keepalive is malformed")
         }
         guard term == replica.raft.term.rawValue, replica.raft.leader == (leads == 1 ? peer : context.id) else { return }
         if leads == 1 { replica.receiveHeartbeat(from: peer) } else { replica.noteBusy(peer) }

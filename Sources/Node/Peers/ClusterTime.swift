@@ -80,10 +80,11 @@ final class ClusterTime {
         var span: String { milliseconds < 10_000 ? "\(milliseconds) ms" : "\(milliseconds / 1000) s" }
         if clock.isOutvoted {
             return "this node's clock is \(span) \(clock.ahead < 0 ? "ahead of" : "behind") the cluster's time, and is not used: "
-                + "no majority of clocks agrees with it. Keep the clocks of all nodes right (NTP)"
+                + "no majority of clocks agrees with it. Synchronize all clocks with NTP"
         }
         if clock.ahead <= ClusterTime.leadMax { return nil }
-        return "the cluster's time is \(span) ahead of this node's clock: most clocks were, or are, wrong; time limits go on, "
-            + "moments that clients name (EXPIREAT) come early. Keep the clocks of all nodes right (NTP)"
+        return
+            "the cluster's time is \(span) ahead of this node's clock: most clocks were, or are, wrong; TTLs keep running, but "
+            + "absolute expiry times (EXPIREAT) arrive early. Synchronize all clocks with NTP"
     }
 }

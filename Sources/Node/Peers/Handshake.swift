@@ -52,7 +52,7 @@ final class Handshake {
     /// False if the hello is rejected, or must wait until this node has made the meeting durable.
     func mayTake(_ hello: PeerHello, on link: PeerLink) -> Bool {
         if let proven = link.proven, proven.node != hello.sender {
-            transport.reject(link, "it says hello as node \(hello.sender), and has proven to be node \(proven.node)")
+            transport.reject(link, "it claims to be node \(hello.sender), but authenticated as node \(proven.node)")
             return false
         }
         let newcomer: Peer? = membership.admitUnknownNode(hello)
@@ -70,7 +70,7 @@ final class Handshake {
             context.log(.warning, "closed the peer connection with \(link.address): its hello is malformed")
         case .challenge: return transport.reject(link, PeerAdmission.lacksSecret)
         case .refusal: return takeRejection(frame.payload, on: link)
-        default: context.log(.warning, "closed the peer connection with \(link.address): it did not say hello first")
+        default: context.log(.warning, "closed the peer connection with \(link.address): its first frame was not a hello")
         }
         transport.close(link)
     }
@@ -107,8 +107,8 @@ final class Handshake {
         if !link.isDialled { sendHello(on: link, to: peer.id) }
         peer.incarnation = hello.incarnation
         peer.release = hello.release
-        let proof: String = link.proven.map { ", proven by \($0.by.rawValue)" } ?? ""
-        context.log(.info, "linked with node \(hello.sender), run \(hello.incarnation), at \(link.address)\(proof)")
+        let proof: String = link.proven.map { ", authenticated by \($0.by.rawValue)" } ?? ""
+        context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
         sendClientAddress(on: link)
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
         // Before any vote, so that an elected leader knows the clocks of a majority.
@@ -128,21 +128,21 @@ final class Handshake {
             return "cluster id \(hello.clusterID) is not \(options.clusterID): it belongs to another cluster"
         }
         if !hello.release.agrees(with: options.release) {
-            return "release \(hello.release.name) carries out other commands than release \(options.release.name), "
-                + "or stores them in another way: run the same release on all nodes"
+            return "release \(hello.release.name) executes commands differently from release \(options.release.name), "
+                + "or stores them differently: run the same release on all nodes"
         }
         if hello.release.newest < replica.machine.clusterVersion {
-            return "release \(hello.release.name) knows versions of a cluster up to \(hello.release.newest), and this one has "
-                + "version \(replica.machine.clusterVersion) since all nodes knew it: start the newer release again"
+            return "release \(hello.release.name) supports cluster versions up to \(hello.release.newest), but this cluster has "
+                + "version \(replica.machine.clusterVersion): start the newer release again"
         }
         if hello.receiver != id { return "it looks for node \(hello.receiver), this is node \(id): check the list of peers" }
-        if hello.incarnation.rawValue == 0 { return "a node's first run is 1, not 0" }
+        if hello.incarnation.rawValue == 0 { return "incarnation 0 is invalid" }
         guard let peer = transport[hello.sender] else {
             if transport.peers.isEmpty && replica.raft.lastIndex > .zero && hello.lastIndex > .zero {
-                return "the directory of node \(id) holds a cluster of its own: to join another one, it starts with an empty "
-                    + "directory, and with the others in --peers"
+                return "the directory of node \(id) holds a cluster of its own: to join another one, start it with an empty "
+                    + "directory and list the other nodes in --peers"
             }
-            return "node \(hello.sender) is not a member of this cluster; 'kvctl member add' makes it one"
+            return "node \(hello.sender) is not a member of this cluster; add it with 'kvctl member add'"
         }
         if let expected = link.peer, expected != hello.sender {
             return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
@@ -151,8 +151,8 @@ final class Handshake {
         guard let known = transport.openLink(to: peer.id), known.id != link.id, peer.incarnation != hello.incarnation,
             context.now.instant - known.heardAt < Nanoseconds(Keepalives.interval.rawValue * 2)
         else { return nil }
-        return "node \(hello.sender) is here already, in run \(peer.incarnation) at \(known.address): "
-            + "two processes have one id, unless that one ended just now"
+        return "node \(hello.sender) is already connected, as incarnation \(peer.incarnation) at \(known.address): "
+            + "two processes have the same id, unless the first has just exited"
     }
 
     // MARK: client addresses

@@ -63,7 +63,7 @@ final class Keepalives: NodeComponent {
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {
-                transport.close(link, because: "nothing came for \((now - link.heardAt).rawValue / 1_000_000) ms")
+                transport.close(link, because: "received nothing for \((now - link.heardAt).rawValue / 1_000_000) ms")
                 transport[peer]?.unlinkedSince = link.heardAt
             } else {
                 send(on: link, vitals)
@@ -97,7 +97,7 @@ final class Keepalives: NodeComponent {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self), term <= 1 << 62, index <= 1 << 62,
             let peer = transport[node]
-        else { return transport.close(link, because: "a sign of life is malformed") }
+        else { return transport.close(link, because: "a keepalive is malformed") }
         if index > 0 { peer.memory.has(through: LogIndex(index), in: Term(term)) }
         if let report = DiskSpaceReport(&reader), report != peer.diskSpace {
             peer.diskSpace = report

@@ -51,7 +51,8 @@ final class LeaderPlacement {
         if now - since < delay || now - replica.leadsSince < delay { return }
         if case .started = replica.transferLeadership(to: best.id) {
             context.log(
-                .notice, "hands leadership to node \(best.id), which reaches \(best.count) others; this one reaches \(own)")
+                .notice, "transferring leadership to node \(best.id), which reaches \(best.count) others; this one reaches \(own)"
+            )
             peerIsBetterSince = nil
         }
     }

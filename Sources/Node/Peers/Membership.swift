@@ -119,7 +119,7 @@ final class Membership: NodeComponent {
         let isCertain: Bool = wasRemoved(peer.id)
         context.log(
             .notice,
-            "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is no member as far as this node's log goes"))
+            "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is not a member according to this node's log"))
         guard let link = peer.link.flatMap({ transport.links[$0.rawValue] }) else { return }
         if link.isOpen { transport.delegate.linkEnded(link, to: peer, isMember: false) }
         if link.isOpen && isCertain { sendRemoval(of: peer.id, on: link) } else { transport.close(link) }
@@ -148,7 +148,7 @@ final class Membership: NodeComponent {
         guard reader.integer(UInt64.self) == cluster.high, reader.integer(UInt64.self) == cluster.low,
             reader.integer(UInt32.self) == context.id.rawValue
         else {
-            context.log(.warning, "closed the link with \(link.address): it speaks of the removal of another node")
+            context.log(.warning, "closed the link with \(link.address): it sent a removal notice for another node")
             transport.close(link)
             return false
         }
@@ -156,7 +156,7 @@ final class Membership: NodeComponent {
         if context.lifecycle.isStopping { return false }
         context.log(
             .error,
-            "this node was removed from its cluster, as \(link.address) says, and ends: its id never comes back. Its directory is not needed any more; "
+            "this node was removed from its cluster, as reported by \(link.address), and is exiting. Its id can't be reused and its directory is no longer needed; "
                 + "to bring the machine back, add it with 'kvctl member add' and start it with the new id and an empty directory")
         return true
     }

@@ -94,7 +94,7 @@ package struct PeerAdmission {
                 if dialled == nil { prove(for: other.challenge, to: output) }
                 peer = other.node
             } else {
-                throw .objection("a frame of type \(frame.type) is out of place before membership is proven")
+                throw .objection("a frame of type \(frame.type) is unexpected before the peer is authenticated")
             }
             input.consume(consumed)
         }

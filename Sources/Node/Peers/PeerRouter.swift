@@ -106,7 +106,7 @@ final class PeerRouter: PeerTransportDelegate {
             // What Raft decided to send before the record that may follow belongs before the marker on the channels.
             raft.drain()
             snapshots.takeMessage(frame.payload, from: peer)
-        default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is out of place")
+        default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is unexpected")
         }
     }
 

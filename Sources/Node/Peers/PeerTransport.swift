@@ -105,7 +105,8 @@ final class PeerTransport: NodeComponent {
     func accepted(_ id: PeerLinkID, address: String) {
         let pending: Int = links.values.count { !$0.isOpen && !$0.isClosing }
         if pending >= PeerTransport.handshakesMax {
-            context.log(.warning, "refused a peer connection from \(address): \(pending) others have not said who they are yet")
+            context.log(
+                .warning, "refused a peer connection from \(address): \(pending) other connections are still in their handshake")
             return context.effects.closePeers.append(id)
         }
         links[id.rawValue] = PeerLink(id: id, isDialled: false, address: address, peer: nil, openedAt: context.now.instant)

@@ -40,7 +40,7 @@ final class RejoinGuard {
     /// - Parameter last: the previous incarnation on this disk; 0 if there was no log.
     func start(after last: Incarnation) {
         withholdVote()
-        if replica.raft.isReturning { lossReason = "it came back with less than it had in an earlier run" }
+        if replica.raft.isReturning { lossReason = "it lost data before the last restart" }
         if last == Incarnation(0) { checkMissingLog() }
     }
 
@@ -55,7 +55,7 @@ final class RejoinGuard {
         replica.withhold(votesUntil: replica.isBlank ? .never : end, acknowledgementsUntil: end)
         if replica.isBlank && context.options.damagedFiles == nil {
             context.log(
-                .notice, "the directory is new: a new cluster begins when all of its \(transport.peers.count + 1) nodes have met")
+                .notice, "the directory is new: a new cluster starts when all \(transport.peers.count + 1) nodes have connected")
         }
     }
 
@@ -66,8 +66,8 @@ final class RejoinGuard {
             return noteDataLoss("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
         }
         if replica.machine.nodesWithRuns.isEmpty { return }
-        let loss: String = "its log is missing, and with it what came after entry \(replica.machine.appliedIndex)"
-        if transport.peers.isEmpty { return context.log(.error, "\(loss): this node goes on without that") }
+        let loss: String = "its log is missing, including all writes after entry \(replica.machine.appliedIndex)"
+        if transport.peers.isEmpty { return context.log(.error, "\(loss): continuing without them") }
         noteDataLoss(loss, .error, vote: nil)
     }
 
@@ -104,7 +104,7 @@ final class RejoinGuard {
         }
         let isNew: Bool = memory.run == Incarnation(0)
         noteDataLoss(
-            isNew ? loss : "node \(hello.sender) remembers more of this node than it does itself: \(loss)",
+            isNew ? loss : "node \(hello.sender) reports that this node lost data: \(loss)",
             isNew ? .notice : .error,
             vote: vote)
         for link in transport.orderedLinks { transport.close(link) }
@@ -119,7 +119,7 @@ final class RejoinGuard {
         if memory.run > known {
             return replica.isBlank
                 ? "its directory was empty, and this node has been a member before"
-                : "its directory knows nothing of run \(memory.run), in which it spoke with that node"
+                : "its directory has no record of incarnation \(memory.run), which connected to that node"
         }
         // The directory may be new, or may have been emptied before the sender ever met this node. A node that can't tell must not vote.
         if replica.isBlank, known == Incarnation(0), hello.lastIndex > .zero {
@@ -154,7 +154,7 @@ final class RejoinGuard {
         lossReason = reason
         context.log(
             level,
-            "\(reason). It has no vote and answers no client until the others have given it the cluster's state, which they do by themselves as long as a majority of the members is whole and there"
+            "\(reason). It does not vote or serve clients until it has resynced from the cluster, which is automatic while a quorum of the members is healthy and reachable"
         )
         replica.noteDataLoss(vote: vote)
         if disk.log.isReturning { return }
@@ -166,8 +166,8 @@ final class RejoinGuard {
     /// The clock was set back and the disk has forgotten a later incarnation. This one's commands would be skipped as old, so it sends nothing
     /// more, and the next start gets a higher number.
     private func restart(above known: Incarnation) {
-        let reason: String = "run \(context.incarnation) is older by its number than run \(known), as the clock was set back"
-        context.log(.error, "\(reason): the node ends, start it again")
+        let reason: String = "incarnation \(context.incarnation) is lower than the earlier \(known): the clock was set back"
+        context.log(.error, "\(reason); exiting, start the node again")
         disk.log.append(incarnation: Incarnation(known.rawValue + 1))
         needsNewIncarnation = true
         context.lifecycle.awaitedRecords += 1
@@ -177,7 +177,7 @@ final class RejoinGuard {
     func exitForConflictingCommit(at index: LogIndex) {
         context.log(
             .error,
-            "entry \(index) is committed here, and the leader, node \(replica.raft.leader ?? context.id), has another one or none: the disks of other nodes have lost acknowledged writes, or this node began a cluster of its own before it was added to this one (a new node starts with an empty directory). This node ends, and its data stays as it is; docs/guides/backup.md, \"A node that lost its disk\", says how to rescue it"
+            "entry \(index) is committed here, but the leader, node \(replica.raft.leader ?? context.id), has a different entry or none: the disks of other nodes have lost acknowledged writes, or this node started its own cluster before it was added to this one (a new node starts with an empty directory). This node is exiting with its data unchanged; to recover the data, see \"A node that lost its disk\" in docs/guides/backup.md"
         )
         context.effects.exit = 1
     }
@@ -193,7 +193,7 @@ final class RejoinGuard {
         disk.noteAppend()
         lossReason = ""
         recovered = (HardState(term: replica.raft.term, vote: replica.raft.vote), replica.raft.durableIndex)
-        context.log(.notice, "this node has its state back: it votes and answers again")
+        context.log(.notice, "this node has its state back: it votes and serves clients again")
     }
 
     // MARK: what this node remembers of its peers

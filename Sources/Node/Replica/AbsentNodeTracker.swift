@@ -127,7 +127,7 @@ final class AbsentNodeTracker: NodeComponent {
         declaredAt[node] = context.now.instant
         guard let last = replica.machine.lastApplied(of: node) else { return }
         let isNew: Bool = !replica.machine.isAbsent(node)
-        if isNew { context.log(.notice, "there is no link with node \(node): its clients are passed over") }
+        if isNew { context.log(.notice, "no link to node \(node): its blocked clients are skipped") }
         proposer.propose(.nodeAbsent, UInt64(node.rawValue), last.incarnation.rawValue, last.number, isNew ? index.rawValue : 0)
     }
 }

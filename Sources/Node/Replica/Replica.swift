@@ -68,14 +68,14 @@ final class Replica: NodeComponent {
         }
         if raft.isReturning {
             return
-                "LOADING this node came back with less than it had and gets its state from the others; the command was not executed"
+                "LOADING this node lost data and is resyncing from the cluster; the command was not executed"
         }
         if disk.isStuck {
             return
-                "DISKFULL this node's disk is full, and its log can't go on; the command was not executed. Free space there; other nodes may serve"
+                "DISKFULL this node's disk is full and its log can't grow; the command was not executed. Free disk space, or try another node"
         }
         return
-            "CLUSTERDOWN no leader is known, the command was not executed; a majority of the nodes must run and reach each other"
+            "CLUSTERDOWN no leader is known, the command was not executed; a quorum of nodes must be running and connected"
     }
 
     func trackLeader() {
@@ -108,13 +108,13 @@ final class Replica: NodeComponent {
         table = machine.execution.table
         let release: Release = context.options.release
         if version <= release.newest {
-            context.log(.notice, "the cluster has version \(version): all nodes know it")
+            context.log(.notice, "the cluster has version \(version): all nodes support it")
             return true
         }
         context.log(
             .error,
-            "the cluster has version \(version) since all its nodes knew it, and release \(release.name) knows versions up to "
-                + "\(release.newest): this node ends; start the newer release again. Nothing is lost")
+            "the cluster has version \(version), but release \(release.name) only supports versions up to "
+                + "\(release.newest): exiting; start the newer release again. No data is lost")
         isOutdated = true
         context.effects.exit = 1
         return false

@@ -9,7 +9,7 @@ import Database
 /// after another through the log, and SCRIPT KILL goes through the log too (`ScriptOrders`).
 final class ScriptSupervisor: NodeComponent {
     static let hasWrittenError: String =
-        "UNKILLABLE the script has written already, and goes on. It ends at the latest with script-max-instructions."
+        "UNKILLABLE the script has already written data. It runs until it finishes or reaches script-max-instructions."
 
     private let context: NodeContext
     private let replica: Replica
@@ -74,8 +74,8 @@ final class ScriptSupervisor: NodeComponent {
 
     var busyError: String {
         let (what, command) = replica.machine.scriptAtWork?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
-        return "BUSY a \(what) is at work, and the command was not executed. \(command) KILL ends it if it has written nothing; "
-            + "script-max-instructions does at the latest."
+        return "BUSY a \(what) is running; the command was not executed. \(command) KILL stops it if it has written nothing; "
+            + "otherwise it runs until it finishes or reaches script-max-instructions."
     }
 
     /// Whether held-back reads stop waiting: the script is overdue, or it needs a quota that no leader can grant.

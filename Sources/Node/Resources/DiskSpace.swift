@@ -95,7 +95,7 @@ final class DiskSpace: NodeComponent {
         disk.log.askForSegments()
         if disk.log.isSpareReady { lacksSegment = false }
         if disk.log.pendingBytes > DiskSpace.pendingBytesMax {
-            exitForLackOfSpace("\(disk.log.pendingBytes) bytes wait for a place in the log")
+            exitForLackOfSpace("\(disk.log.pendingBytes) bytes are waiting to be written to the log")
             return false
         }
         evaluate()
@@ -103,7 +103,7 @@ final class DiskSpace: NodeComponent {
             hasLoggedExhaustion = true
             context.log(
                 .error,
-                "no space left for the next part of the log: the node stands still until there is some. Free space, or delete data"
+                "no space left for the next log segment: the node is stalled until space is freed. Free space, or delete data"
             )
         }
         return own.level != .sufficient
@@ -132,7 +132,7 @@ final class DiskSpace: NodeComponent {
             let numbers: String = "\(own.free >> 20) MiB are free, the reserve is \((shared >> 20) + 1) MiB, and \(usageText)"
             if own.level == .sufficient {
                 hasLoggedExhaustion = false
-                context.log(.notice, "the disk has room again: \(numbers)")
+                context.log(.notice, "the disk has enough free space again: \(numbers)")
             } else if before == .sufficient {
                 context.log(.warning, "the disk is nearly full: \(numbers). Free space, or delete data")
             }
@@ -150,8 +150,8 @@ final class DiskSpace: NodeComponent {
         refused = wanted
         checkAt = checkAt ?? context.now.instant
         switch refused {
-        case .nothing: context.log(.notice, "all writes are taken again: \(shortageText)")
-        case .growing: context.log(.warning, "writes that may make the data grow are refused: \(shortageText)")
+        case .nothing: context.log(.notice, "all writes are accepted again: \(shortageText)")
+        case .growing: context.log(.warning, "writes that may grow the data are refused: \(shortageText)")
         case .all: context.log(.warning, "writes are refused: \(shortageText)")
         }
     }
@@ -226,7 +226,7 @@ final class DiskSpace: NodeComponent {
     private var shortageText: String {
         let reports: [(NodeID, DiskSpaceReport)] = transport.connectedPeers.map { ($0.id, $0.diskSpace) } + [(context.id, own)]
         let low: [(NodeID, DiskSpaceReport)] = reports.filter { $0.1.level != .sufficient }
-        if low.isEmpty { return "the disks have room" }
+        if low.isEmpty { return "all disks have enough free space" }
         return low.ordered { $0.0 < $1.0 }.map { node, report in
             "node \(node) has \(report.free >> 20) MiB of disk free and needs a reserve of \((reserve(on: report) >> 20) + 1) MiB"
         }.joined(separator: ", ")

@@ -112,7 +112,7 @@ final class SnapshotCoordinator: NodeComponent {
     private func record(_ id: SnapshotID) {
         archive.record(id, now: context.now)
         // A restore relies on a part's log, and this one lacks entries that the node had acknowledged.
-        if replica.raft.isReturning { return fail(id, "this node came back with less than it had, its part would not be whole") }
+        if replica.raft.isReturning { return fail(id, "this node lost data and is resyncing, so it can't record a part") }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)
         // The result of the current entry depends on nothing that arrives from now on, except for the quotas of its script.
@@ -121,7 +121,7 @@ final class SnapshotCoordinator: NodeComponent {
 
     private func beginPart(_ id: SnapshotID, _ state: LocalState) {
         if !parts.begin(id, state) {
-            fail(id, "\(SnapshotPartWriter.viewsMax) records of the state are open, which is the limit")
+            fail(id, "\(SnapshotPartWriter.viewsMax) point-in-time views are open, which is the limit")
         }
     }
 

@@ -54,17 +54,17 @@ package struct SnapshotPartFile {
         {
             throw .unsupportedVersion(file: file, version: version)
         }
-        guard let state = LocalState(decoding: state) else { throw damaged("its section of the group can't be read") }
+        guard let state = LocalState(decoding: state) else { throw damaged("its Raft group section can't be read") }
         guard let part = SnapshotPart(decoding: channels) else {
-            throw damaged("its section of the channels can't be read, or a channel is not what its checksum says")
+            throw damaged("its channel section can't be read, or a channel's checksum does not match")
         }
         guard digest.high ^ digest.low == part.summary.stateDigest else {
-            throw damaged("its database is not the one that its summary names")
+            throw damaged("its database does not match its summary")
         }
         guard state.appliedIndex == machine.appliedIndex, header.index == machine.appliedIndex,
             header.term == machine.appliedTerm, header.snapshot == part.id.rawValue, state.run == part.run,
             header.nodeID == part.run.node
-        else { throw damaged("its sections are not of one moment, or not of one node") }
+        else { throw damaged("its sections are from different points in time or different nodes") }
         (self.header, self.state, self.machine, self.part) = (header, state, machine, part)
     }
 }

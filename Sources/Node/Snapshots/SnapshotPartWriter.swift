@@ -57,7 +57,7 @@ final class SnapshotPartWriter {
             )
             .manifest
         } catch {
-            context.log(.warning, "a snapshot's manifest is passed over: \(error)")
+            context.log(.warning, "skipped a snapshot manifest: \(error)")
             return nil
         }
     }
@@ -144,11 +144,11 @@ final class SnapshotPartWriter {
                 file: file.name.text, found.header, state: file.section(.group), found.machine, digest: found.digest,
                 channels: file.section(.channels))
             guard found.header == job.writer.header, found.digest == job.record.digest, part.part.id == job.id else {
-                throw file.wrong("it holds another state than the one that was recorded")
+                throw file.wrong("its contents differ from the recorded state")
             }
             succeed(job, report)
         } catch {
-            fail(job, "the part is not what was written: \(disk.noteFailure(of: file, error))", report)
+            fail(job, "the part failed verification: \(disk.noteFailure(of: file, error))", report)
         }
     }
 
@@ -191,12 +191,12 @@ final class SnapshotPartWriter {
                 disk.readMore(stored.file)
                 guard stored.file.canAdvance, try stored.file.advance(budgetBytes: .max) == .whole else { continue }
                 guard SnapshotManifest(decoding: stored.file.section(.manifest)) == stored.manifest else {
-                    throw stored.file.wrong("it holds another manifest")
+                    throw stored.file.wrong("it contains a different manifest")
                 }
                 archive.stored(manifest: stored.manifest.id, bytes: stored.file.byteCount)
             } catch {
                 let reason: String = disk.noteFailure(of: stored.file, error)
-                context.log(.error, "snapshot \(stored.manifest.id): the manifest is not what was written: \(reason)")
+                context.log(.error, "snapshot \(stored.manifest.id): the manifest failed verification: \(reason)")
                 store.discard(stored.file.name)
             }
             manifests.removeAll { $0.number == stored.number }

@@ -186,7 +186,7 @@ final class Transactions: NodeComponent {
         // As in Redis. Earlier commands of the connection may still free memory, and EXEC decides in any case.
         if connection.proposalsInFlight == 0, let error = replica.machine.execution.memoryRefusal(of: command) { return error }
         if context.traits.local(command) == .configSet, !rewriteClusterParameters(arguments) {
-            return "ERR in a transaction one CONFIG SET sets parameters of the cluster or of the node, not both"
+            return "ERR in a transaction, one CONFIG SET can't set both cluster-wide and per-node parameters"
         }
         // All arguments of a transaction go into the log.
         if context.traits.mayHoldSecrets(command.index), case .command(let queued) = replica.table.resolve(arguments),
@@ -200,15 +200,15 @@ final class Transactions: NodeComponent {
     private func limitExceeded(by arguments: Arguments, in transaction: QueuedTransaction) -> String? {
         let (bytes, commandBytesMax) = (arguments.byteCount, context.options.limits.commandBytesMax)
         if transaction.words.count + arguments.count >= CommandBatch.argumentsMax {
-            return "ERR a transaction has at most \(CommandBatch.argumentsMax - 1) words; nothing of it is executed"
+            return "ERR a transaction has at most \(CommandBatch.argumentsMax - 1) arguments; none of it was executed"
         }
         if transaction.bytes.count + bytes > commandBytesMax {
-            return "ERR a transaction has at most \(commandBytesMax) bytes; nothing of it is executed"
+            return "ERR a transaction has at most \(commandBytesMax) bytes; none of it was executed"
         }
         if let error = writes.refusal(ofLargeCommand: transaction.bytes.count + bytes) { return error }
         if queuedBytes + bytes > context.options.limits.queuedBytesMax {
-            return "ERR the transactions that wait for EXEC at this node have \(queuedBytes) bytes, and at most "
-                + "\(context.options.limits.queuedBytesMax); nothing of this one is executed"
+            return "ERR the transactions queued on this node use \(queuedBytes) bytes, and the limit is "
+                + "\(context.options.limits.queuedBytesMax); none of this transaction was executed"
         }
         return nil
     }
@@ -247,7 +247,7 @@ final class Transactions: NodeComponent {
         if transaction.hasLocal {
             return abort(
                 command, arguments, connection,
-                because: "ERR a node answers one of its commands by itself, which KV.ONCE can't repeat")
+                because: "ERR it contains a node-local command, which KV.ONCE can't repeat")
         }
         return exec(command, arguments, transaction, connection, once: arguments[1])
     }

@@ -50,7 +50,7 @@ final class LogCompactor: NodeComponent {
         }
         guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }
         replica.compact(through: through, term: term)
-        context.log(.debug, "lets go of the log through entry \(through)")
+        context.log(.debug, "compacting the log through entry \(through)")
     }
 
     // MARK: a damaged log

@@ -110,7 +110,8 @@ final class ReloadVerifier: NodeComponent {
 
     private func compare(_ reload: SelfCheck) {
         if reload.machine?.digest() == reload.expected { return finish(error: nil) }
-        context.log(.error, "self-check: the log through entry \(reload.target) gives another state than the one in memory")
+        context.log(
+            .error, "self-check: the log through entry \(reload.target) replays to a state that differs from the one in memory")
         finish(error: "ERR Error trying to load the log: the state it gives differs from the one in memory")
     }
 

@@ -47,7 +47,7 @@ final class StateFileFetcher: NodeComponent {
             cancel()
         }
         if context.now.instant < retryAt { return replica.installFailed(index: install.index) }
-        context.log(.info, "fetches a state file of node \(install.from): the log there begins behind entry \(install.index)")
+        context.log(.info, "fetching a state file from node \(install.from): its log starts after entry \(install.index)")
         begin(from: install.from, index: install.index)
         context.isTurnWanted = true
     }
@@ -95,7 +95,7 @@ final class StateFileFetcher: NodeComponent {
             fetching.coveredIndex ?? fetching.index <= replica.raft.commitIndex || replica.raft.role == .leader
         if isOvertaken, replica.resync == nil, !isBeingPublished {
             meets("fetchOvertaken")
-            context.log(.info, "needs no state file any more")
+            context.log(.info, "the state file is no longer needed")
             return cancel()
         }
         if let file = fetching.readBack { return load(file, of: fetching) }
@@ -131,13 +131,13 @@ final class StateFileFetcher: NodeComponent {
     func takeChunk(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let piece = StateFilePiece(&reader), piece.offset + reader.remaining <= piece.byteCount || piece.fileID == 0 else {
-            return transport.close(link, because: "a piece of a state file is malformed")
+            return transport.close(link, because: "a state file chunk is malformed")
         }
         guard let fetching = store.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isWhole else { return }
         context.isTurnWanted = true
         if piece.fileID == 0 {
             meets("fetchedFileGone")
-            return fail("node \(peer) has not got it any more", retriesAtOnce: true)
+            return fail("node \(peer) no longer has it", retriesAtOnce: true)
         }
         // Otherwise it answers a request of an earlier attempt.
         guard piece.fileID == fetching.fileID || fetching.fileID == 0, piece.offset == fetching.received else { return }
@@ -149,7 +149,7 @@ final class StateFileFetcher: NodeComponent {
             }
         } catch {
             // The file is fine. This node will learn the term from the leader, which then asks it to fetch again.
-            if hasNewerTerm { return fail("it ends in a term that this node has not heard of yet", retriesAtOnce: true) }
+            if hasNewerTerm { return fail("its last term is newer than this node's term", retriesAtOnce: true) }
             reportDamage(fetching, on: link)
             return fail("\(error)", retriesAtOnce: false)
         }
@@ -163,7 +163,7 @@ final class StateFileFetcher: NodeComponent {
             throw .wrongIdentity(
                 file: "the state file of node \(fetching.from)",
                 reason:
-                    "it is of node \(header.nodeID), group \(header.group), and ends with entry \(header.index) of term \(header.term)"
+                    "it belongs to node \(header.nodeID), group \(header.group), and ends with entry \(header.index) of term \(header.term)"
             )
         }
         return StateFileWriter(

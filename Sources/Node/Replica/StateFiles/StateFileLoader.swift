@@ -64,7 +64,7 @@ package struct StateFileLoader {
             case .header, .end: break
             case .chunk(.database, let content): chunk = content
             case .chunk(let section, let content):
-                if !others.contains(section) { throw wrong("a section \(section) is in it, which is not for it") }
+                if !others.contains(section) { throw wrong("it contains an unexpected section \(section)") }
                 let bytes = sections[section] ?? ByteBuffer()
                 sections[section] = bytes
                 bytes.append(content)
@@ -90,7 +90,7 @@ package struct StateFileLoader {
         let machine: StateMachine
         do throws(StateFormatError) { machine = try database.finish() } catch { throw wrong(error) }
         guard let digest = database.digest, machine.appliedIndex == header.index, machine.appliedTerm == header.term else {
-            throw wrong("its state is the one after entry \(machine.appliedIndex), its header says \(header.index)")
+            throw wrong("its state is at entry \(machine.appliedIndex), but its header says \(header.index)")
         }
         return (header, machine, digest)
     }

@@ -133,7 +133,7 @@ final class StateFileSaver: NodeComponent {
         budget.begin(stateBytes: machine.usedMemory)
         store.writing = StateFileJob(
             record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant)
-        context.log(.debug, "begins a state file through entry \(record.appliedIndex), \(record.keysTotal) keys")
+        context.log(.debug, "writing a state file through entry \(record.appliedIndex), \(record.keysTotal) keys")
     }
 
     private func canEncode(_ job: StateFileJob) -> Bool {
@@ -178,7 +178,7 @@ final class StateFileSaver: NodeComponent {
             if budget.slice > 0, try file.advance(budgetBytes: budget.slice) == .whole {
                 let found = try file.finish()
                 guard found.header == job.writer.header, found.digest == job.record.digest else {
-                    throw file.wrong("it holds another state than the one that was recorded")
+                    throw file.wrong("its contents differ from the recorded state")
                 }
                 return succeed(job)
             }
@@ -218,8 +218,8 @@ final class StateFileSaver: NodeComponent {
         if !isCorrupt { store.isWanted = true }
         context.log(
             .error,
-            (isCorrupt ? "a state file is not what was written: " : "a state file could not be written: ")
-                + "\(reason); the older one and the log behind it are kept until there is another")
+            (isCorrupt ? "a state file failed verification: " : "a state file could not be written: ")
+                + "\(reason); the previous state file and the log after it are kept until a new one is written")
         history.lastSucceeded = false
         answerClients(error: "ERR the state file could not be written: \(reason)")
         if verifier.awaitsStateFile { verifier.abort("ERR Error trying to save the state: \(reason)") }

@@ -36,7 +36,7 @@ final class StateFileSender: NodeComponent {
 
     func takeRequest(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         guard let request = StateFileRequest(payload), chunks.count(where: { $0.link == link.id }) < StateFileSender.requestsMax
-        else { return transport.close(link, because: "a request for a state file is malformed, or one too many") }
+        else { return transport.close(link, because: "a state file request is malformed or over the limit") }
         if request.count == 0 { return takeDamageReport(request.fileID, from: peer) }
         let found: StateFile? = store.files.last { request.fileID == 0 ? $0.index >= request.index : $0.fileID == request.fileID }
         if found == nil && request.fileID == 0 { prepareFile(through: request.index) }

@@ -41,7 +41,7 @@ final class StateFileStore {
         files = recovery.files
         changesAtSave = recovery.changes
         for (name, error) in recovery.unusable {
-            context.log(.error, "\(error); it is passed over: recovery began with an older one and more of the log")
+            context.log(.error, "\(error); skipped it and recovered from an older state file and the log")
             meets("stateFilePassedOver")
             unusable.append(name)
         }
@@ -159,8 +159,8 @@ final class StateFileStore {
         retryAt = context.now.instant
         context.log(
             .error,
-            "\(reason). The node goes on with the state in its memory and writes a state file that takes the place of this part of the log; don't "
-                + "stop it before 'kvctl status' is without a warning")
+            "\(reason). The node continues from its in-memory state and writes a state file to replace this part of the log; don't "
+                + "stop it until 'kvctl status' shows no warning")
         disk.log.leaveSegments()
         disk.noteAppend()
         context.isTurnWanted = true
@@ -168,6 +168,6 @@ final class StateFileStore {
 
     func noteLogRepaired() {
         logDamage = nil
-        context.log(.notice, "a state file has taken the place of the part of the log that can't be read")
+        context.log(.notice, "a state file has replaced the unreadable part of the log")
     }
 }

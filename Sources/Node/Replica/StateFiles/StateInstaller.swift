@@ -96,7 +96,7 @@ final class StateInstaller: NodeComponent {
         }
         saver.cancelForInstall()
         digests.reset()
-        verifier.abort("ERR a state file of the leader is replacing this node's state; try again")
+        verifier.abort("ERR a state file from the leader is replacing this node's state; try again")
         context.isTurnWanted = true
     }
 
@@ -157,7 +157,7 @@ final class StateInstaller: NodeComponent {
         let old: StateMachine = replica.machine
         check(machine.appliedIndex == replica.raft.appliedIndex, "the state machine is at Raft's applied index")
         applier.skip(through: machine.appliedIndex)
-        let error: String = "ERR a state file of the leader took the place of the state; try again"
+        let error: String = "ERR a state file from the leader replaced this node's state; try again"
         verifier.abort(error)
         saver.stateWasReplaced(error: error)
         replica.replaceMachine(with: machine)
