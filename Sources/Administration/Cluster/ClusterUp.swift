@@ -204,7 +204,7 @@ struct ClusterUp {
         if returning <= status.nodes.count / 2 { return "" }
         return
             "most nodes lost data and can't resync without a healthy quorum. Put their data directories back, or create a new "
-            + "cluster from the node that still has its data: see docs/guides/backup.md\n"
+            + "cluster from the node that still has its data: see \"A node that lost its disk\" in docs/guides/backup.md\n"
     }
 
     private func isMajority(_ count: Int) -> Bool { count > cluster.nodes.count / 2 }
