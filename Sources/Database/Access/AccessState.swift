@@ -1,14 +1,14 @@
 import Base
 import RESP
 
-/// The parameters of access control that are the cluster's.
+/// The replicated parameters of access control.
 package struct AccessParameters: Equatable, Sendable {
-    /// `protected-mode`. Off in clusters that began before there was one.
+    /// `protected-mode`. Off in clusters created before this parameter existed.
     package var isProtected = false
     /// `acl-pubsub-default` is `allchannels`.
     package var grantsChannels = false
 
-    /// What KV.SET-PARAMETER has for `requirepass`: the password's `Rules.hash`, or nothing.
+    /// The KV.SET-PARAMETER name for `requirepass`. Its value is the password's `Rules.hash`, or empty.
     package static let passwordHash: StaticString = "requirepass-hash"
 
     static let parameters = [
@@ -24,11 +24,11 @@ package struct AccessParameters: Equatable, Sendable {
     ]
 }
 
-/// What the state machine knows of access control.
+/// The state machine's access control state.
 package struct AccessState {
     package var users: Users
     package var parameters = AccessParameters()
-    /// `users.standard.isRestricted`, which every command asks for.
+    /// Caches `users.standard.isRestricted`, which every command checks.
     private(set) var restrictsDefault = false
 
     init(_ table: CommandTable) { users = table.firstUsers }
@@ -41,15 +41,15 @@ package struct AccessState {
 }
 
 extension StateMachine {
-    /// The users after what was applied.
+    /// The users as of the last applied entry.
     package var users: Users { execution.access.users }
 
     package var accessParameters: AccessParameters { execution.access.parameters }
 
-    /// Whether nothing has happened yet: the cluster is new, or this node has not heard of its history.
+    /// Whether the state is untouched: the cluster is new, or this node has not received its log yet.
     package var isBlank: Bool { clusterVersion == .first && execution.changes == 0 }
 
-    /// Whether a user may listen to all that a client listens to.
+    /// Whether a user's permissions allow all of a client's subscriptions.
     package func allows(_ user: User, subscriptionsOf client: ClientReference) -> Bool {
         TopicKind.allCases.allSatisfy { kind in
             execution.subscriptions.names(of: client, kind).allSatisfy { name in
@@ -58,7 +58,7 @@ extension StateMachine {
         }
     }
 
-    /// `Notice.firstUsers` and `Notice.usersLoaded`: the users of a text take the place of all.
+    /// `Notice.firstUsers` and `Notice.usersLoaded`: replaces all users with those in the argument.
     func takeUsers(areFirst: Bool, _ reply: ReplyWriter) {
         guard arguments.count == 2, let load = table.find("acl", "load") else {
             return reply.error("ERR users can be set when all nodes run a release that has them")

@@ -1,24 +1,25 @@
 import Base
 import RESP
 
-/// What access control has to know of a command beyond its categories and key specifications.
+/// How access control finds a command's keys and channels, where its key specifications are not enough.
 package enum CommandAccess: UInt8, Sendable {
-    /// Its key specifications say it all.
+    /// Its key specifications are sufficient.
     case plain
-    /// It names a channel first, channels alone, or patterns of channels alone.
+    /// Its first argument is a channel; all its arguments are channels; or all are channel patterns.
     case channel, channels, patterns
-    /// Its keys stand behind options. A specification would take an option's value for the option, or miss its second appearance.
+    /// Its keys follow options. A key specification could mistake an option's value for the option, or miss a repeated option.
     case sort, radius, radiusByMember, streams, migrate
-    /// KV.ONCE: the command within needs its own rights.
+    /// KV.ONCE: the inner command needs its own permissions.
     case once
-    /// KV.SET-PARAMETER: it is CONFIG SET as the log has it, and goes by that command's right.
+    /// KV.SET-PARAMETER: the logged form of CONFIG SET, which needs the permission for CONFIG SET.
     case setParameter
     /// ACL SETUSER and ACL DRYRUN.
     case setUser, dryRun
 }
 
 extension Command {
-    /// The keys that rights are needed for, found as the command's body finds them. Words that make no sense name none: the body refuses them.
+    /// The keys that need permissions, parsed as the command's body parses them. Invalid arguments yield no keys; the body
+    /// rejects them.
     func guardedKeys(in words: Arguments) -> [(index: Int, flags: KeyFlags)] {
         switch access {
         case .sort:
@@ -45,7 +46,7 @@ extension Command {
         }
     }
 
-    /// The indexes of the channels, or patterns of channels, that rights are needed for.
+    /// The indexes of the channels or channel patterns that need permissions.
     func guardedChannels(in words: Arguments) -> Range<Int> {
         switch access {
         case .channel: 1..<2
@@ -54,7 +55,7 @@ extension Command {
         }
     }
 
-    /// The indexes behind each appearance of some options. `others` says how many values other options have.
+    /// The index after each occurrence of one of `options`. `others` gives the number of values that other options take.
     private static func values(
         of options: [StaticString], in words: Arguments, from first: Int, others: KeyValuePairs<StaticString, Int>
     ) -> [Int] {

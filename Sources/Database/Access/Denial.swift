@@ -1,36 +1,36 @@
 import Base
 
-/// Why a user may not do something.
+/// Why a user was denied permission.
 package struct Denial: Sendable {
-    /// What the right is missing for, by the names of ACL LOG. Of several selectors' reasons the highest is told.
+    /// The missing permission, named as in ACL LOG. If selectors give different reasons, the highest is reported.
     package enum Reason: Int, Sendable {
         case command, key, auth, channel
     }
 
-    /// Where the command stood, by the names of ACL LOG.
+    /// Where the command was called, named as in ACL LOG.
     package enum Context: String, Sendable {
         case toplevel, multi, lua
     }
 
     package let reason: Reason
-    /// The command's name, the key or the channel; cut, as it is kept and shown.
+    /// The command name, key or channel, truncated to `bytesMax`.
     package let object: [UInt8]
-    /// The user's name; cut likewise.
+    /// The user's name, truncated to `bytesMax`.
     package let user: [UInt8]
 
     private static let bytesMax = 1024
 
-    /// Copies what it keeps.
+    /// Copies and truncates `object` and `user`.
     package init(_ reason: Reason, _ object: ByteView, user: [UInt8]) {
         self.reason = reason
         self.object = object.slice(0, min(object.count, Denial.bytesMax)).array
         self.user = Array(user.prefix(Denial.bytesMax))
     }
 
-    /// What the client is told, without the error's code.
+    /// The error message for the client, without the error code.
     package var message: String { reason == .command ? explanation : "No permissions to access a \(noun)" }
 
-    /// What ACL DRYRUN tells.
+    /// The reply of ACL DRYRUN.
     package var explanation: String {
         "User \(user.text) has no permissions to \(reason == .command ? "run" : "access") the '\(object.text)' \(noun)"
     }

@@ -1,12 +1,12 @@
 import Base
 import RESP
 
-/// Rights at the moment at which a command is carried out. Items of the log name their user, so all nodes judge alike.
+/// Permission checks at execution time. Each log item names its user, so all nodes reach the same decision.
 extension Execution {
-    /// False where the command at work needs no look: so it is in a cluster without users.
+    /// False if the running command needs no check, as in a cluster without ACL users.
     @inline(__always) package var checksRights: Bool { item.user != 0 || access.restrictsDefault }
 
-    /// Why the user of the item at work may not run a command.
+    /// Why the current item's user may not run a command; nil if it may.
     package func denial(of command: Command, _ words: Arguments) -> Denial? {
         guard let user = access.users[id: item.user] else {
             return Array(command.fullName.utf8).withView { Denial(.command, $0, user: Array("(deleted)".utf8)) }
@@ -14,7 +14,7 @@ extension Execution {
         return user.denial(of: command, words, table)
     }
 
-    /// Replies the error where that user may not run a command, and tells the client's node.
+    /// If the user may not run a command, replies with the error, reports it to the client's node and returns true.
     @inline(never)
     package func refuses(_ command: Command, _ words: Arguments, _ context: Denial.Context, _ reply: ReplyWriter) -> Bool {
         guard let denial = denial(of: command, words) else { return false }
@@ -31,7 +31,7 @@ extension Execution {
         if isRead || deliveries.reaches(item.client) { deliveries.denied(denial, command, context, to: item.connection) }
     }
 
-    /// Ends the wait of the command in `waitingArguments` where its rights were taken meanwhile. An id of KV.ONCE stays unused.
+    /// Fails the blocked command in `waitingArguments` if its permissions were revoked meanwhile. Its KV.ONCE id stays unused.
     func refuses(_ waiter: Waiter) -> Bool {
         guard case .command(let command) = table.resolve(waitingArguments), let denial = denial(of: command, waitingArguments)
         else { return false }
@@ -44,7 +44,8 @@ extension Execution {
         return true
     }
 
-    /// For the options of SORT that read keys which no word names: replies the error unless the user may read all keys with it.
+    /// For SORT options that read keys not named in the arguments: replies with an error unless the user may read all keys with
+    /// SORT.
     package func refusesSortOption(_ option: StaticString) -> Bool {
         if !checksRights { return false }
         let words = Arguments()
@@ -55,7 +56,7 @@ extension Execution {
         return true
     }
 
-    /// Makes the user a part of what KV.ONCE knows a command by: nobody gets a reply that was another user's.
+    /// Adds the user to a KV.ONCE command digest, so that no user gets another user's reply.
     func appendUser(to digest: inout Digest) {
         if item.user == 0 { return }
         (access.users[id: item.user]?.name ?? []).withView { digest.append(Digest($0, seed: seed)) }
@@ -63,12 +64,12 @@ extension Execution {
 
     // MARK: changes
 
-    /// The user of a name with other rules, or a new one. It counts when it is kept, which has to be the next change.
+    /// Makes a new or updated user. A new user's id is the next change number, so `keep` must be the next change.
     package func user(_ name: [UInt8], with rules: UserRules) -> User {
         User(id: access.users[name: name]?.id ?? changes + 1, name: name, rules, table)
     }
 
-    /// Stores a user, in the place of one with its name.
+    /// Stores a user, replacing any user of the same name.
     package func keep(_ user: User) {
         if !access.users.wereSet && user.id != 0 { keep(access.users.standard) }
         let value = UserRecords.value(of: user)
@@ -77,14 +78,14 @@ extension Execution {
         deliveries.accessChanged()
     }
 
-    /// Takes a user out of the state.
+    /// Deletes a user.
     package func removeUser(_ name: [UInt8]) {
         name.withView { _ = removeRecord(.user, $0) }
         access.users.remove(name)
         deliveries.accessChanged()
     }
 
-    /// `requirepass`, by its hash; empty for none.
+    /// Sets `requirepass` from its hash; empty for no password.
     package func requirePassword(_ hash: ByteView) {
         var rules = access.users.standard.rules
         if hash.isEmpty && !rules.needsPassword { return }

@@ -1,6 +1,6 @@
 import Base
 
-/// Why a rule of ACL SETUSER can't be applied, as Redis words it where Redis has it.
+/// Why an ACL SETUSER rule can't be applied. Errors that Redis also has use its wording.
 package enum RuleError: String, Error {
     case syntax = "Syntax error"
     case unknownName = "Unknown command or category name in ACL"
@@ -14,16 +14,16 @@ package enum RuleError: String, Error {
     case tooMany = "A user has at most 64 passwords and 64 selectors, and a selector at most 1024 rules"
 }
 
-/// Why users can't be changed as it was asked for. The text has no error code.
+/// Why a change to the users was rejected. The text has no error code.
 package struct AccessError: Error, CustomStringConvertible {
     package let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// The words that describe a user.
+/// Helpers for ACL rules.
 package enum Rules {
-    /// What the meaning of rules depends on.
+    /// The context needed to interpret rules.
     package struct Context {
         let table: CommandTable
         /// `acl-pubsub-default` is `allchannels`.
@@ -34,10 +34,10 @@ package enum Rules {
         }
     }
 
-    /// Bytes of the rules of one user, and of one ACL SETUSER.
+    /// The maximum size of one user's rules, and of the rules in one ACL SETUSER.
     static let bytesMax = 64 << 10
 
-    /// A password as it is kept: its SHA-256 in hexadecimal digits.
+    /// The stored form of a password: its SHA-256 in hexadecimal.
     package static func hash(_ password: ByteView) -> [UInt8] { digits(SHA256.hash(password)) }
 
     /// Bytes in hexadecimal digits.
@@ -51,16 +51,16 @@ package enum Rules {
         text.count == 2 * SHA256.byteCount && text.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
     }
 
-    /// Whether a byte may stand in no name and no pattern.
+    /// Whether a byte is forbidden in names and patterns.
     static func isSeparator(_ byte: UInt8) -> Bool { byte == 0 || byte == 0x20 || (0x09...0x0D).contains(byte) }
 
-    /// Throws where no user may have this name.
+    /// Throws if the name is not a valid user name.
     package static func checkName(_ name: [UInt8]) throws(AccessError) {
         if name.contains(where: isSeparator) { throw AccessError("Usernames can't contain spaces or null characters") }
         if name.isEmpty || name.count > 256 { throw AccessError("A username has 1 to 256 bytes") }
     }
 
-    /// Makes one rule of the words of each selector.
+    /// Joins the arguments of each parenthesized selector into one rule.
     package static func grouped(_ words: [[UInt8]]) throws(AccessError) -> [[UInt8]] {
         var rules: [[UInt8]] = []
         var opening: [UInt8]?
@@ -77,21 +77,21 @@ package enum Rules {
         return rules
     }
 
-    /// Throws where rules have more than `bytesMax`.
+    /// Throws if the rules exceed `bytesMax`.
     package static func checkSize(_ rules: [[UInt8]]) throws(AccessError) {
         if rules.reduce(0, { $0 + $1.count + 1 }) > bytesMax {
             throw AccessError("The rules of a user have at most \(bytesMax) bytes")
         }
     }
 
-    /// What a client is told of a wrong rule.
+    /// The client's error for an invalid rule.
     package static func failure(_ error: RuleError, in rule: [UInt8]) -> AccessError {
         AccessError("Error in ACL SETUSER modifier '\(rule.text)': \(error.rawValue)")
     }
 
-    /// The words of ACL SETUSER as they may go into the log: with hashes in the place of passwords.
+    /// The arguments of ACL SETUSER for the log, with passwords replaced by their hashes.
     ///
-    /// - Throws: for a rule that is wrong whatever the user is. It may be a password that lacks its sign, and must not be logged either.
+    /// - Throws: for a rule that is invalid for any user. It may be a password without its `>` prefix, so it must not be logged.
     package static func concealed(_ words: [[UInt8]], table: CommandTable) throws(AccessError) -> [[UInt8]] {
         try checkName(words[2])
         try checkSize(Array(words[3...]))
@@ -112,9 +112,10 @@ package enum Rules {
 }
 
 extension [UInt8] {
-    /// For errors: what is no UTF-8 is replaced.
+    /// The bytes as text for error messages; invalid UTF-8 is replaced.
     var text: String { String(decoding: self, as: UTF8.self) }
 
-    /// For a switch over keywords. Empty where it is not ASCII: strings that differ in their bytes may be equal.
+    /// The lower-case text, for a switch over keywords. Empty if not ASCII, because Swift strings with different bytes can be
+    /// equal.
     var keyword: String { allSatisfy { $0 < 0x80 } ? map(lowercased).text : "" }
 }

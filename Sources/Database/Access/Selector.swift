@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// One set of rights to commands, keys and channels. A command is allowed when one selector of its user allows all of it.
+/// One set of permissions for commands, keys and channels. A command is allowed if one of the user's selectors allows all of it.
 package struct Selector: Sendable {
     private struct KeyPattern {
         let pattern: [UInt8]
@@ -18,18 +18,18 @@ package struct Selector: Sendable {
         }
 
         let allows: Bool
-        /// In small letters, without the sign.
+        /// In lower case, without the `+` or `-`.
         let name: [UInt8]
         let subject: Subject
     }
 
-    /// Nil: all.
+    /// Nil means all.
     private var keys: [KeyPattern]? = []
     private var channels: [[UInt8]]?
     private var beginsWithAllCommands = false
-    /// In their order; a later one wins.
+    /// In order; a later rule wins.
     private var commands: [CommandRule] = []
-    /// What `commands` come to, by `Command.index` (`compile`).
+    /// The result of `commands`, by `Command.index` (`compile`).
     private var allowed: [Bool] = []
     private var firstArguments: [Int: [[UInt8]]] = [:]
 
@@ -79,7 +79,7 @@ package struct Selector: Sendable {
         if place == known.count { known.append(KeyPattern(pattern: pattern, reads: false, writes: false)) }
         if reads { known[place].reads = true }
         if writes { known[place].writes = true }
-        // That is written `~*`, behind which no other pattern could be read again.
+        // This is written as `~*`, and a pattern after `~*` could not be parsed again.
         keys = pattern == Selector.star && known[place].reads && known[place].writes ? nil : known
     }
 
@@ -101,7 +101,7 @@ package struct Selector: Sendable {
         return .firstArgument(command, parts[1])
     }
 
-    /// Works out which commands the rules allow. From the rules as they are stored, so that a node that loads them comes to the same.
+    /// Computes the allowed commands. It uses only the stored form of the rules, so a node that loads them gets the same result.
     mutating func compile(_ table: CommandTable) {
         allowed = [Bool](repeating: beginsWithAllCommands, count: table.indexCount)
         firstArguments = [:]
@@ -138,13 +138,13 @@ package struct Selector: Sendable {
         return [first] + commands.map { [UInt8(ascii: $0.allows ? "+" : "-")] + $0.name }
     }
 
-    /// Rules that make it of a new one, whatever `acl-pubsub-default` is.
+    /// The rules that recreate this selector from a new one, whatever `acl-pubsub-default` is.
     var rules: [[UInt8]] {
         let reset = channels == nil ? [] : [Array("resetchannels".utf8)]
         return keyRules + reset + channelRules + commandRules
     }
 
-    // MARK: judging
+    // MARK: checking
 
     var allowsEverything: Bool { keys == nil && channels == nil && !allowed.contains(false) }
 
@@ -152,12 +152,12 @@ package struct Selector: Sendable {
 
     func allows(_ command: Command) -> Bool { allowed[command.index] || command.flags.contains(.noAuth) }
 
-    /// A pattern is allowed by the same pattern alone.
+    /// A channel pattern is allowed only by an identical pattern.
     func allows(channel: ByteView, isPattern: Bool) -> Bool {
         channels?.contains { $0.withView { isPattern ? $0.equals(channel) : globMatch($0, channel) } } ?? true
     }
 
-    /// What it has against a command, and the index of the word.
+    /// Why this selector rejects a command, and the index of the offending argument; nil if it allows it.
     func objection(to command: Command, _ words: Arguments) -> (reason: Denial.Reason, index: Int)? {
         if !allows(command) {
             guard words.count > 1, let known = firstArguments[command.index],
@@ -196,7 +196,7 @@ extension CommandTable {
         return found
     }
 
-    /// A subcommand by its two words.
+    /// Looks up a subcommand by its container and name.
     func find(_ container: StaticString, _ name: StaticString) -> Command? {
         find(ByteView(container)).flatMap { find(ByteView(name), in: $0) }
     }

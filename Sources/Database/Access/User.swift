@@ -1,23 +1,23 @@
 import Base
 import RESP
 
-/// What the rules of ACL SETUSER change.
+/// A user's settings, as ACL SETUSER changes them.
 package struct UserRules: Sendable {
     private(set) var isEnabled = false
     private(set) var needsPassword = true
-    /// Kept and shown; RESTORE checks its payload either way.
+    /// Only stored and shown; RESTORE checks its payload either way.
     private var sanitizes = true
     /// `Rules.hash` of each.
     package private(set) var passwords: [[UInt8]] = []
-    /// The first has the rules that stand outside of parentheses.
+    /// The first selector holds the rules outside parentheses.
     package fileprivate(set) var selectors: [Selector]
 
     private static let countMax = 64
 
-    /// Of a new user, who may do nothing.
+    /// The rules of a new user, which has no permissions.
     package init(_ context: Rules.Context) { selectors = [Selector(context)] }
 
-    /// Follows one rule of ACL SETUSER.
+    /// Applies one rule of ACL SETUSER.
     package mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
         guard let sign = rule.first.map({ Unicode.Scalar($0) }) else { return }
         switch (rule.keyword, sign) {
@@ -41,7 +41,7 @@ package struct UserRules: Sendable {
         case (_, "(") where rule.last == UInt8(ascii: ")"):
             var selector = Selector(context)
             for word in rule.dropFirst().dropLast().split(separator: 0x20) {
-                // Written into a file, it would close the selector.
+                // In an ACL file, this word would close the selector.
                 if word.last == UInt8(ascii: ")") { throw .syntax }
                 try selector.apply(Array(word), context.table)
             }
@@ -51,7 +51,7 @@ package struct UserRules: Sendable {
         if passwords.count > UserRules.countMax || selectors.count > UserRules.countMax + 1 { throw .tooMany }
     }
 
-    /// Makes a hash that of the only password; with nil any password is right.
+    /// Sets the only password, by its hash. Nil accepts any password.
     mutating func require(_ hash: [UInt8]?) { (needsPassword, passwords) = (hash != nil, hash.map { [$0] } ?? []) }
 
     private static func hash(_ rule: [UInt8], isPlain: Bool) throws(RuleError) -> [UInt8] {
@@ -67,7 +67,7 @@ package struct UserRules: Sendable {
         return words.compactMap { $0.map { Array($0.utf8) } }
     }
 
-    /// Rules that make these of a new user's; each selector is one.
+    /// The rules that recreate these settings from a new user. Each extra selector is one rule.
     var words: [[UInt8]] {
         var words = flags + passwords.map { [UInt8(ascii: "#")] + $0 }
         words += selectors[0].rules
@@ -79,18 +79,18 @@ package struct UserRules: Sendable {
     }
 }
 
-/// A user with its rights at one moment. A change makes a new one with the same `id`.
+/// An immutable user with its permissions. A change creates a new object with the same `id`.
 package final class User: Sendable {
-    /// What items of the log know it by: 0 for `default`, and never used again after the user is deleted.
+    /// Identifies the user in log items. 0 for `default`; never reused after the user is deleted.
     package let id: UInt64
     package let name: [UInt8]
     package let rules: UserRules
-    /// Whether there is anything that it may not do.
+    /// Whether it lacks any permission.
     package let isRestricted: Bool
-    /// As ACL LIST shows it, and as the file of users has it.
+    /// Its line in ACL LIST and in the ACL file.
     package let line: [UInt8]
 
-    /// The name of the user that connections begin as.
+    /// The user that new connections start as.
     package static let defaultName = Array("default".utf8)
 
     init(id: UInt64, name: [UInt8], _ rules: UserRules, _ table: CommandTable) {
@@ -106,7 +106,7 @@ package final class User: Sendable {
     /// False for `nopass`.
     package var needsPassword: Bool { rules.needsPassword }
 
-    /// Whether anybody may be this user.
+    /// Whether a client can log in as this user without a password.
     package var isOpen: Bool { rules.isEnabled && !rules.needsPassword }
 
     /// Whether it may log in with the password of this `Rules.hash`.
@@ -117,7 +117,7 @@ package final class User: Sendable {
     /// Whether it may run a command that has no keys and channels.
     package func mayRun(_ command: Command) -> Bool { rules.selectors.contains { $0.allows(command) } }
 
-    /// Why it may not run a command with these words, which fit its arity; nil where it may.
+    /// Why it may not run a command with these arguments, which must fit the arity; nil if it may.
     package func denial(of command: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
         if !isRestricted { return nil }
         if let denial = ownDenial(of: command, words, table) { return denial }
@@ -125,7 +125,7 @@ package final class User: Sendable {
         let inner = Arguments()
         inner.take(words.views, from: 2, count: words.count - 2)
         guard case .command(let command) = table.resolve(inner) else { return nil }
-        // No deeper: KV.ONCE within itself carries out nothing.
+        // No need to recurse: a nested KV.ONCE executes nothing.
         return ownDenial(of: command, inner, table)
     }
 

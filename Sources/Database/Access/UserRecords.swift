@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-/// Users as system records, under their names. There are none until a user is set; from then on `default` has one.
+/// Users as system keys, keyed by name. There are none until a user is first set; from then on `default` has one too.
 ///
-///     UInt64 id | varint rules | of each: varint length, bytes
+///     UInt64 id | varint rules | for each: varint length, bytes
 struct UserRecords: SystemTable {
     static let kind = SystemRecordKind.user
     private var ids: Set<UInt64> = []

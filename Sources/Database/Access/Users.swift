@@ -1,20 +1,20 @@
 import Base
 
-/// All users: the index of the system records of kind `user`, or what a file of users says.
+/// All users: the in-memory index of the system keys of kind `user`, or the content of an ACL file.
 package struct Users: Sendable {
-    /// `default`, which is always there.
+    /// The user `default`, which always exists.
     package private(set) var standard: User
     private var byName: [[UInt8]: User] = [:]
     private var byID: [UInt64: User] = [:]
-    /// Of `text`.
+    /// The size of `text`.
     private var byteCount = 0
-    /// Whether anybody has ever set a user.
+    /// Whether a user was ever set.
     package internal(set) var wereSet = false
 
-    /// Bytes of all users as text: ACL LOAD sends them as one item of the log.
+    /// The maximum size of `text`, because ACL LOAD sends it as one log item.
     package static let bytesMax = 1 << 20
 
-    /// `default` alone, who may do everything: with this password, or without any.
+    /// Only the user `default`, with all permissions and an optional password.
     package init(password: ByteView? = nil, table: CommandTable) {
         let context = Rules.Context(table: table)
         var rules = UserRules(context)
@@ -33,7 +33,7 @@ package struct Users: Sendable {
     /// In the order of their names.
     package var all: [User] { byName.values.ordered { $0.name.lexicographicallyPrecedes($1.name) } }
 
-    /// Throws where a user would not fit in the place of the one of its name.
+    /// Throws if adding or replacing this user would exceed the size limits.
     package func checkRoom(for user: User) throws(AccessError) {
         try Rules.checkSize(user.rules.words)
         let growth = user.line.count - (byName[user.name]?.line.count ?? -1)
@@ -58,13 +58,13 @@ package struct Users: Sendable {
 
     // MARK: files
 
-    /// As a file of users has them. It holds no password, only hashes.
+    /// The users as an ACL file. It holds password hashes, never passwords.
     package var text: [UInt8] { all.flatMap { $0.line + [0x0A] } }
 
-    /// Reads a file of users.
+    /// Parses an ACL file.
     ///
     /// - Parameter grantsChannels: `acl-pubsub-default` is `allchannels`.
-    /// - Throws: at the first line that is wrong. Rules are named by their number: one that can't be read may be a password.
+    /// - Throws: at the first invalid line. The error gives a rule's number and not its text, which may be a password.
     package init(text: ByteView, path: String, grantsChannels: Bool = false, table: CommandTable) throws(AccessError) {
         self.init(table: table)
         let context = Rules.Context(table: table, grantsChannels: grantsChannels)

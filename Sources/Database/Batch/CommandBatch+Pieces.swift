@@ -1,23 +1,23 @@
 import Base
 import RESP
 
-// Large commands go through the log in pieces: no entry and no frame between nodes is longer than some MiB, so heartbeats and
-// other clients' commands are never far behind one. Each piece is an item with a number of its own, so that what holds for
-// items (once, in order, across a change of leader) holds for pieces. The pieces put together are the bytes that
-// `appendItem` would have written; the command is executed where the last one is applied, and answers under its number.
+// A large command goes through the log in fragments ("pieces"). This keeps entries and peer frames to a few MiB, so heartbeats
+// and other clients' commands are not delayed for long. Each fragment is an item with its own sequence number, so it is applied
+// once and in order, even across a leader change. Concatenated, the fragments are the bytes that `appendItem` would have written.
+// The command executes with its last fragment and replies under that fragment's number.
 extension CommandBatch {
-    /// Bytes of a command that is put together again: what a command may have (`NodeLimits.commandBytesMax`) is less.
+    /// The maximum size of a reassembled command. It is above the limit for clients (`NodeLimits.commandBytesMax`).
     package static let assembledBytesMax = 640 << 20
 
-    /// A command that is written as two or more items, one after the other.
+    /// A command that is written as two or more fragments.
     package struct LargeItem {
         private let database: Int
         private let connection: UInt64
-        /// What stands before the arguments' bytes.
+        /// The item header that precedes the arguments' bytes.
         private let header = ByteBuffer(capacity: 64)
         /// Bytes of the header and all arguments.
         package let total: Int
-        /// Bytes that are in the pieces so far.
+        /// Bytes written to fragments so far.
         package private(set) var written = 0
         /// The argument that comes next (-1: the header), and how much of it is written.
         private var place = -1
@@ -25,7 +25,7 @@ extension CommandBatch {
 
         /// - Parameters:
         ///   - database: 0 to 15.
-        ///   - arguments: the same ones, wherever their bytes lie then, are given to `appendPiece`.
+        ///   - arguments: pass the same arguments to `appendPiece`; their bytes may move in between.
         package init(
             _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
             arguments: Arguments
@@ -39,12 +39,12 @@ extension CommandBatch {
             check(total <= assembledBytesMax, "a command is no larger than what is put together again")
         }
 
-        /// Whether all pieces are written.
+        /// Whether all fragments are written.
         package var isComplete: Bool { written == total }
 
-        /// Appends the next piece as an item.
+        /// Appends the next fragment as an item.
         ///
-        /// - Parameter bytesMax: of the command in one item; less than the command has.
+        /// - Parameter bytesMax: the maximum fragment size; must be less than `total`.
         package mutating func appendPiece(_ arguments: Arguments, bytesMax: Int, to buffer: ByteBuffer) {
             check(!isComplete && bytesMax > 0 && total > bytesMax, "only a large command goes in pieces")
             var room = min(bytesMax, total - written)

@@ -1,8 +1,8 @@
 import Base
 import RESP
 
-/// The bytes of a log entry that carries commands. Little-endian; version 3 (version 1 had no pieces, version 2 neither transactions, notices
-/// nor protocols; both are read).
+/// The format of a log entry that carries commands. Little-endian; version 3. Version 1 (no fragments) and version 2 (no
+/// transactions, internal commands or protocol bit) are still read.
 ///
 ///     header    UInt8 version | Int64 leader's wall time in µs | UInt64 leader's seed
 ///     batches  to the end of the payload, each:
@@ -10,43 +10,44 @@ import RESP
 ///       items   UInt8 protocol 3 << 7 | kind << 4 | database, varint connection, varint argument count, varint length of each
 ///               argument, then the arguments' bytes
 ///
-/// The item of another user than `default` begins with UInt8 0x60 | varint `User.id`. There are such users from version 3 of a cluster on.
+/// An item from a user other than `default` begins with UInt8 0x60 | varint `User.id`. Such users exist from cluster version 3.
 ///
-/// A large command is several items, one behind the other: the pieces of what its one item would be (`CommandBatch+Pieces`).
+/// A large command is encoded as one item and then split into fragments, each an item of its own (`CommandBatch+Pieces`).
 ///
-/// A batch holds proposals of one node's run in its numbering; a node makes them, the leader puts them behind one
-/// header. A format that goes into logs: a change needs a new version, and the old one stays readable.
+/// A batch holds consecutively numbered items from one incarnation of one node. Each node builds its own batches, and the leader
+/// concatenates them after one header. This format is stored in logs: a change needs a new version, and old versions must stay
+/// readable.
 package enum CommandBatch {
     package static let version: UInt8 = 3
     /// Bytes before the first batch.
     package static let payloadHeaderBytes = 17
     /// Bytes before a batch's items.
     package static let batchHeaderBytes = 28
-    /// Arguments of one item.
+    /// The maximum number of arguments in an item.
     package static let argumentsMax = 1 << 20
 
-    /// What an item asks for.
+    /// The type of an item.
     package enum ItemKind: UInt8, Sendable {
-        /// One command: its words.
+        /// One command with its arguments.
         case command = 0
-        /// The first piece of a large command. Two arguments: the bytes of all pieces (UInt64), and the piece.
+        /// The first fragment of a large command. Two arguments: the total size (UInt64) and the fragment.
         case firstPiece = 1
-        /// A further one. One argument.
+        /// A middle fragment. One argument.
         case piece = 2
-        /// The last one, with which the command is executed.
+        /// The last fragment, which executes the command.
         case lastPiece = 3
-        /// Several commands that are carried out as one (`TransactionItem`).
+        /// Several commands that execute atomically (`TransactionItem`).
         case transaction = 4
-        /// What a node tells the state machine by itself (`Notice`): no client waits for it.
+        /// An internal command that a node proposes (`Notice`). No client waits for it.
         case notice = 5
 
-        /// Whether the item is whole, and no piece of one.
+        /// Whether the item is complete, and not a fragment.
         @inline(__always) var isWhole: Bool { self == .command || self == .transaction || self == .notice }
     }
 
-    /// The bit of an item's first byte that says that its connection speaks protocol 3.
+    /// Set in an item's first byte if the connection uses RESP3.
     private static let protocolBit: UInt8 = 0x80
-    /// The byte before the user of an item. No kind has its number.
+    /// The byte that precedes an item's user id. No `ItemKind` encodes to this value.
     private static let userMark: UInt8 = 0x60
 
     // MARK: writing
@@ -75,12 +76,12 @@ package enum CommandBatch {
         buffer.append(integer: UInt32(byteCount))
     }
 
-    /// Appends one command, or another whole item.
+    /// Appends a command or another unfragmented item.
     ///
     /// - Parameters:
-    ///   - database: 0 to 15, the connection's selected one.
-    ///   - connection: the owner's number of the connection; 0 when there is none.
-    ///   - version: the protocol that the connection speaks, for replies that are not given at once.
+    ///   - database: the connection's selected database, 0 to 15.
+    ///   - connection: the connection's id on the owner; 0 if there is none.
+    ///   - version: the connection's RESP version, needed for deferred replies.
     ///   - user: the connection's `User.id`.
     package static func appendItem(
         _ kind: ItemKind = .command, database: Int, connection: UInt64, version: RESPVersion = .two, user: UInt64 = 0,
@@ -95,7 +96,7 @@ package enum CommandBatch {
         for index in 0..<words.count { buffer.append(words[index]) }
     }
 
-    /// Appends what stands before the arguments' bytes.
+    /// Appends the part of an item that precedes the arguments' bytes.
     @inline(__always)
     static func appendItemHeader(
         _ kind: ItemKind, database: Int, connection: UInt64, version: RESPVersion, user: UInt64, arguments: Arguments,
@@ -117,7 +118,7 @@ package enum CommandBatch {
 
     // MARK: reading
 
-    /// The header of a payload; nil when it is too short or of another version.
+    /// Reads a payload's header; nil if it is too short or has an unknown version.
     package static func header(_ payload: ByteView) -> (time: WallTime, seed: UInt64)? {
         var reader = ByteReader(payload)
         guard let format = reader.integer(UInt8.self), (1...version).contains(format), let time = reader.integer(Int64.self),
@@ -135,7 +136,7 @@ package enum CommandBatch {
         package var byteCount: Int
     }
 
-    /// Reads a batch's header; nil when it does not fit, or names items beyond the bytes that are there.
+    /// Reads a batch's header; nil if it is truncated or invalid, or declares more bytes than remain.
     package static func batchHeader(_ reader: inout ByteReader) -> BatchHeader? {
         guard let owner = reader.integer(UInt32.self), let incarnation = reader.integer(UInt64.self),
             let first = reader.integer(UInt64.self), let count = reader.integer(UInt32.self),
@@ -148,12 +149,12 @@ package enum CommandBatch {
             byteCount: Int(byteCount))
     }
 
-    /// One item: where it goes; its arguments are filled into an `Arguments`.
+    /// A decoded item, without its arguments, which go into an `Arguments`.
     package struct Item: Equatable, Sendable {
         var kind: ItemKind
         package var database: Int
         package var connection: UInt64
-        /// What its connection speaks.
+        /// The connection's RESP version.
         var version: RESPVersion
         var user: UInt64 = 0
     }
@@ -167,7 +168,7 @@ package enum CommandBatch {
         return (next, user)
     }
 
-    /// Reads an item into `arguments`, whose base must be the reader's view; nil when it does not fit `end`.
+    /// Reads an item into `arguments`, whose base must be the reader's view; nil if the item is malformed or extends past `end`.
     package static func item(_ source: inout ByteReader, end: Int, arguments: Arguments) -> Item? {
         var reader: ByteReader = source
         guard reader.offset < end, let (first, user) = itemStart(&reader), let kind = ItemKind(rawValue: first >> 4 & 7),
@@ -190,8 +191,8 @@ package enum CommandBatch {
             user: user)
     }
 
-    /// Steps over an item and returns its database and the argument that is its key as a rule: the first behind the name, or the third of
-    /// EVAL, FCALL and their like. Nil at the end, and where the item has no arguments or many.
+    /// Skips an item and returns its database and its likely key, for prefetching: the first argument after the name, or the
+    /// third for EVAL, FCALL and their variants. Nil at the end, or if the item has no arguments or many.
     static func skipItem(_ source: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
         var reader: ByteReader = source
         guard reader.offset < end, let (first, _) = itemStart(&reader), reader.inlinedVariable() != nil,
@@ -216,8 +217,8 @@ package enum CommandBatch {
         return (Int(first & 0xF), words.slice(key.offset, key.count))
     }
 
-    /// Whether a batch that came from another node, header and items and nothing else, is well-formed. A leader proposes no
-    /// other: an entry that can't be decoded would stop every node.
+    /// Whether `batch` is exactly one well-formed batch. The leader checks batches from other nodes before it proposes them,
+    /// because an entry that can't be decoded would crash every node.
     package static func validateBatch(_ batch: ByteView) -> Bool {
         var reader = ByteReader(batch)
         guard let header = batchHeader(&reader), header.byteCount == reader.remaining else { return false }
@@ -229,7 +230,7 @@ package enum CommandBatch {
         return reader.remaining == 0
     }
 
-    /// Whether the payload of an entry that does not come from a log of one's own is well-formed: then it can be applied.
+    /// Whether a payload from outside this node's own log is well-formed and so safe to apply.
     package static func validatePayload(_ payload: ByteView) -> Bool {
         if header(payload) == nil { return false }
         var reader = ByteReader(payload)

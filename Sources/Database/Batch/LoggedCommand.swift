@@ -38,7 +38,7 @@ package struct LoggedCommand: Equatable, Sendable {
         }.joined(separator: " ")
     }
 
-    /// The commands of a whole item: one, or those of a transaction.
+    /// The commands of an unfragmented item: one, or those of a transaction.
     static func commands(of item: CommandBatch.Item, node: NodeID, _ words: Arguments, shortens: Bool) -> [LoggedCommand] {
         var command = LoggedCommand(node: node, connection: item.connection, database: item.database, kind: .command)
         if item.kind == .notice {

@@ -1,6 +1,6 @@
 import Base
 
-/// Commands that wait for data, under the numbers that say who came first (`WaiterRecord`).
+/// The system keys of blocked commands, keyed by a sequence number that gives their arrival order (`WaiterRecord`).
 struct WaiterRecords: SystemTable {
     static let kind = SystemRecordKind.waiter
     static let deadlines = SystemTables.Deadlines.some
@@ -29,7 +29,7 @@ struct WaiterRecords: SystemTable {
 
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) { execution.waiterExpired(key) }
 
-    /// What the client has not got yet goes back, too.
+    /// Unblocks the client, and puts back any elements that it has not received yet.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
         if let waiter = execution.waiters.waiter(of: client) { execution.forget(waiter) }
         execution.takeBack(execution.handovers.newestFirst(of: client))
@@ -49,7 +49,7 @@ struct WaiterRecords: SystemTable {
     }
 }
 
-/// What was taken out for clients that have not got it yet (`Execution.handOver`).
+/// The system keys of pending deliveries: popped elements that their clients have not received yet (`Execution.handOver`).
 struct HandoverRecords: SystemTable {
     static let kind = SystemRecordKind.handover
 
@@ -75,7 +75,7 @@ struct HandoverRecords: SystemTable {
     }
 }
 
-/// Nodes that nothing is heard of, under their numbers.
+/// The system keys of absent (unreachable) nodes, keyed by node id.
 struct AbsentNodeRecords: SystemTable {
     static let kind = SystemRecordKind.absentNode
 
@@ -91,10 +91,10 @@ struct AbsentNodeRecords: SystemTable {
 }
 
 extension Execution {
-    /// Whether a node has clients that wait, or that have not got what was taken out for them.
+    /// Whether a node has blocked clients or pending deliveries.
     func hasWaiting(_ node: NodeID) -> Bool { waiters.hasAny(of: node) || handovers.hasAny(of: node) }
 
-    /// Passes the clients of a node over, or lets them into their places again.
+    /// Marks a node as absent, so that its blocked clients are skipped, or as present, which restores their places in the queues.
     func setAbsent(_ node: NodeID, _ isAbsent: Bool) {
         if waiters.absent.contains(node) == isAbsent { return }
         let key = sequenceKey(UInt64(node.rawValue))

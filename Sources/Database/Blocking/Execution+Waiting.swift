@@ -1,30 +1,30 @@
 import Base
 import RESP
 
-/// Commands that wait for data (BLPOP and its like, XREAD and XREADGROUP with BLOCK).
+/// Blocking commands: BLPOP and its variants, and XREAD and XREADGROUP with BLOCK.
 ///
-/// Such a command tries at once. Finds it nothing, it becomes a record of the replicated state, and its client gets no reply yet. Whenever a
-/// key changes that somebody waits for, the end of the log's item tries the commands of those who wait again, first come first served, in the same way on
-/// every replica; what they change may serve others in turn. So elements that come and go within one transaction serve nobody,
-/// and a new leader serves the same clients as the old one.
+/// A blocking command first executes normally. If it finds no data, it is stored in a system key and the client gets no reply
+/// yet. When an item changes a key that clients are blocked on, their commands are retried at the end of that item, in arrival
+/// order, identically on every replica. A retried command may unblock others in turn. So an element that is pushed and popped
+/// within one transaction unblocks no client, and a new leader serves the same clients as the old one.
 extension Execution {
-    /// Commands that may wait at once, in the whole cluster.
+    /// The maximum number of blocked commands in the cluster.
     package static let waitersMax = 65_536
-    /// Keys that one of them may wait for.
+    /// The maximum number of keys that one command may block on.
     package static let keysPerWaiterMax = 4_096
-    /// Bytes of their words, all together.
+    /// The maximum total size of all blocked commands, in bytes.
     package static let waiterBytesMax = 64 << 20
 
-    /// What a command waits for that found no data.
+    /// What a command blocks on.
     package struct Wish {
         var type: ValueType
-        /// Which of its words are keys.
+        /// The indexes of the key arguments.
         var keys: Range<Int>
-        /// Milliseconds, 0 for ever.
+        /// In milliseconds; 0 means no timeout.
         var timeout: Int64
-        /// Whether it fails when a key is gone.
+        /// Whether the command fails if a key is deleted.
         var needsKey: Bool
-        /// Words that mean something else when they are read again (`$`), by their index.
+        /// Replacements, by index, for arguments whose meaning would change on a retry (`$`).
         package var fixed: [Int: [UInt8]] = [:]
 
         package init(type: ValueType, keys: Range<Int>, timeout: Int64, needsKey: Bool = false) {
@@ -32,13 +32,13 @@ extension Execution {
         }
     }
 
-    /// Whether what the command at work takes out is for a client that may be gone before it has it (`handOver`). What is carried out once is
-    /// kept for whoever asks again.
+    /// Whether the running command must register a pending delivery for what it pops (`handOver`), because the client may
+    /// disconnect before it gets the reply. KV.ONCE needs none: it stores the reply for the client's retry.
     var handsOver: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceAtWork }
 
-    /// Ends a command that found no data: its client waits, or goes on to.
+    /// Called by a command that found no data: blocks the client, or keeps it blocked.
     ///
-    /// - Parameter replyNothing: the reply where nobody may wait, in a transaction or a script.
+    /// - Parameter replyNothing: writes the reply if blocking is not allowed, as in a transaction or script.
     package func awaitData(_ wish: Wish, _ replyNothing: (ReplyWriter) -> Void = { $0.nullArray() }) {
         if blocking.isRetry {
             blocking.block()
@@ -49,7 +49,8 @@ extension Execution {
         }
     }
 
-    /// The argument at `index` as a timeout in seconds: milliseconds, 0 for none. Nil after the error was replied.
+    /// Parses the argument at `index` as a timeout in seconds. Returns milliseconds (0 for no timeout), or nil after replying
+    /// with an error.
     package func timeoutArgument(_ index: Int) -> Int64? {
         guard let seconds = parseSeconds(arguments[index]), !seconds.isNaN else {
             reply.error("ERR timeout is not a float or out of range")
@@ -67,7 +68,7 @@ extension Execution {
         return Int64(milliseconds)
     }
 
-    /// As Redis does, which has numbers of more range than a double.
+    /// Redis parses timeouts as `long double`, so this accepts numbers outside the range of a double.
     private func parseSeconds(_ text: ByteView) -> Double? {
         if let number = parseDouble(text) { return number }
         guard clusterVersion >= .second, let number = ExtendedFloat(text: text) else { return nil }
@@ -114,7 +115,7 @@ extension Execution {
         return nil
     }
 
-    /// Puts a record into the index.
+    /// Adds a stored blocked command to the in-memory index.
     func index(sequence: UInt64, _ record: ByteView, deadline: Int64?) {
         var reader = ByteReader(record)
         let words = Arguments()
@@ -128,14 +129,14 @@ extension Execution {
         observersChanged()
     }
 
-    /// Changed keys are told of while anybody waits.
+    /// Enables key change reports while any client is blocked.
     package func observersChanged() {
         if waiters.isEmpty { observers.remove(.waiters) } else { observers.insert(.waiters) }
     }
 
     // MARK: serving
 
-    /// Tries the commands again whose keys have changed.
+    /// Retries the blocked commands whose keys have changed.
     @inline(never)
     func serveWaiters() {
         let (outerItem, outerDatabase, outerHandover) = (item, database, blocking.handover)
@@ -149,11 +150,12 @@ extension Execution {
     private func serve(_ line: WaitingLine) {
         var walk = line.walk
         while let (sequence, queue) = walk.step() {
-            // Others may have gone with one before (KV.ONCE).
+            // The waiter may already be answered, along with an earlier one that has the same KV.ONCE id.
             if let waiter = waiters[sequence] {
                 select(line.database)
                 let isThere = line.key.withView { peek($0)?.holds(line.type) ?? false }
-                // What one can't take from there, the others of the line can't either; but readers of groups want to know.
+                // If the key has nothing for this waiter, it has nothing for the rest. But XREADGROUP must learn that its stream
+                // is gone.
                 if !isThere && line.type != .stream { return }
                 if !isThere && !waiter.needsKey { continue }
                 if !tryAgain(waiter) && queue.group != nil && clusterVersion >= .second { continue }
@@ -162,7 +164,7 @@ extension Execution {
         }
     }
 
-    /// Carries a waiting command out again. False where it waits on.
+    /// Retries a blocked command. Returns false if it stays blocked.
     private func tryAgain(_ waiter: Waiter) -> Bool {
         if let deadline = waiter.deadline, deadline <= nowMilliseconds {
             giveUp(waiter) { $0.nullArray() }
@@ -191,7 +193,7 @@ extension Execution {
         return true
     }
 
-    /// Carries out the command in `waitingArguments` for who waits with it.
+    /// Executes the command in `waitingArguments` on behalf of the waiter.
     private func carryOutAgain(_ waiter: Waiter) {
         let carryOut: (ReplyWriter) -> Void = { [self] writer in
             if case .command(let command) = table.resolve(waitingArguments) {
@@ -208,13 +210,13 @@ extension Execution {
         blocking.handover = 0
     }
 
-    /// Ends a wait without data.
+    /// Unblocks a client without data.
     package func giveUp(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
         forget(waiter)
         answer(waiter, reply)
     }
 
-    /// Answers a client that waits no more.
+    /// Replies to a client that is no longer blocked.
     private func answer(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
         deliveries.reply(to: waiter.client, version: waiter.version) {
             if let once = waiter.once { onceGaveUp(once, waiter.version, $0, reply) } else { reply($0) }
@@ -223,13 +225,13 @@ extension Execution {
         if let once = waiter.once { answerOthers(with: once) }
     }
 
-    /// Removes a waiter and its record.
+    /// Removes a waiter and its system key.
     func forget(_ waiter: Waiter) {
         waiters.remove(waiter)
         removeRecord(.waiter, sequenceKey(waiter.sequence))
     }
 
-    /// The record of a waiting command has expired, and is gone.
+    /// Called after a blocked command's system key has expired: the command timed out.
     func waiterExpired(_ key: ByteView) {
         guard let waiter = waiters[key.integer(at: 0, as: UInt64.self).bigEndian] else {
             unreachable("who waited was known")
@@ -239,34 +241,34 @@ extension Execution {
         observersChanged()
     }
 
-    /// Has the readers of a stream's groups tried again: a group is gone.
+    /// Schedules a retry of the stream's blocked readers, after a consumer group was destroyed.
     package func noteGroupGone(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
 }
 
 extension StateMachine {
-    /// Whether a client waits for data.
+    /// Whether a client is blocked.
     package func isWaiting(_ client: ClientReference) -> Bool { execution.waiters.waiter(of: client) != nil }
 
-    /// Who stands in line for a key to hold a value of a type, first come first; without the clients that are passed over.
+    /// The clients blocked on a key for a value of `type`, in arrival order. Clients of absent nodes are left out.
     package func line(for key: ByteView, _ type: ValueType, in database: Int) -> [ClientReference] {
         execution.waiters.line(for: key, type, in: database)
     }
 
-    /// Whether something was taken out for a client that is not known to have got it.
+    /// Whether a client has a pending delivery.
     package func hasHandover(to client: ClientReference) -> Bool { execution.handovers.has(client) }
 
-    /// Keys that somebody waits for, in the whole cluster.
+    /// The number of keys that clients are blocked on, in the whole cluster.
     package var awaitedKeys: Int { execution.waiters.keyCount }
-    /// Those of them whose end somebody waits for, too.
+    /// How many of those keys have a client that is also unblocked by the key's deletion.
     package var awaitedKeysThatAreNeeded: Int { execution.waiters.keysThatAreNeeded }
-    /// Clients of a node that wait for data for a limited time.
+    /// The number of a node's blocked clients that have a timeout.
     package func waitingWithDeadline(at node: NodeID) -> Int { execution.waiters.countWithDeadline(of: node) }
-    /// Commands that wait for data, in the whole cluster.
+    /// The number of blocked commands in the whole cluster.
     package var waitingCommands: Int { execution.waiters.count }
 }
 
 extension Execution {
-    /// The name of the group in the words of an XREADGROUP that was carried out and reads the keys from `keys` on.
+    /// Extracts the group name from a valid XREADGROUP command whose keys start at index `keys`.
     private static func group(in words: Arguments, before keys: Int) -> [UInt8]? {
         var (index, group) = (1, [UInt8]?.none)
         while index < keys - 1 {

@@ -1,15 +1,16 @@
 import Base
 import RESP
 
-/// What blocking commands took out for clients that have not got it yet.
+/// Pending deliveries ("handovers"): elements that blocking commands popped for clients that have not received them yet.
 ///
-/// An element that BLPOP takes is gone from its list on all nodes before the one node that has the client writes the reply. If the client or its node
-/// is gone by then, it would be popped for nobody. So how to put it back stands in a record until the node says that the reply has left
-/// (`Notice.handedOver`). When the connection is closed before, or the node's run is over, it goes back to its place.
+/// BLPOP removes an element on all nodes before the client's node writes the reply. If the client or its node is gone by then,
+/// the element would be lost. So a system key holds the commands that undo the pop, until the node confirms that it sent the
+/// reply (`Notice.handedOver`). If the connection closes or the node's incarnation ends first, the element is put back.
 extension Execution {
-    /// Keeps how to put back what the command at work takes out: commands that are carried out where its client does not get the reply.
+    /// Stores the commands that undo the running command's pop. They execute if the client does not get the reply.
     ///
-    /// - Parameter commands: how many; each is written with `RecordedWords`. If the first changes nothing, the others are left out.
+    /// - Parameter commands: how many commands `write` appends, each with `RecordedWords`. If the first changes nothing, the rest
+    ///   are skipped.
     private func handOver(commands: Int, _ write: (ByteBuffer) -> Void) {
         let record = systemKeys.emptyBuffer(for: .handover)
         item.client.append(to: record)
@@ -23,14 +24,14 @@ extension Execution {
         blocking.handover = sequence
     }
 
-    /// `count` elements are about to be popped from an end of a list.
+    /// Call before popping `count` elements from one end of a list.
     package func handOver(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
         if !handsOver { return }
         handOver(commands: 1) { record in
             RecordedWords.append(count: 2 + count, to: record)
             RecordedWords.append(ByteView(end == .head ? "lpush" : "rpush"), to: record)
             RecordedWords.append(key, to: record)
-            // The one that was popped last is pushed first.
+            // Push in the reverse order of popping.
             let append: (PackedElement) -> Bool = { element in
                 element.withBytes { RecordedWords.append($0, to: record) }
                 return true
@@ -43,7 +44,7 @@ extension Execution {
         }
     }
 
-    /// `count` members are about to be popped from a sorted set. One that is there again by then keeps its new score.
+    /// Call before popping `count` members from a sorted set. If a member is added again before the undo, it keeps its new score.
     package func handOver(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
         if !handsOver { return }
         handOver(commands: 1) { record in
@@ -64,16 +65,16 @@ extension Execution {
         }
     }
 
-    // MARK: ending
+    // MARK: confirming and undoing
 
-    /// The reply has left its node: what was taken out is the client's, unless it went back before.
+    /// The node has sent the reply, so the pop is final. Does nothing if the pop was already undone.
     func confirmHandover(_ sequence: UInt64, by owner: NodeID, _ incarnation: Incarnation) {
         guard let client = handoverClient(sequence), client.owner == owner, client.incarnation == incarnation else { return }
         handovers.remove(sequence, of: client)
         removeRecord(.handover, sequenceKey(sequence))
     }
 
-    /// Whether something is handed to a client, and has not gone back.
+    /// Whether this delivery to the client is still pending.
     func isHandover(_ sequence: UInt64, to client: ClientReference) -> Bool { handoverClient(sequence) == client }
 
     private func handoverClient(_ sequence: UInt64) -> ClientReference? {
@@ -82,7 +83,7 @@ extension Execution {
         return ClientReference(&reader)
     }
 
-    /// A database is emptied: what was taken out of it before is still its clients', and who does not get it does not bring it back.
+    /// Called when a database is flushed. Its pending deliveries stay valid, but undoing one no longer puts anything back.
     package func forgetHandovers(from database: Int) {
         if clusterVersion < .second { return dropHandovers(from: database) }
         rewriteHandovers { place, record in
@@ -93,7 +94,7 @@ extension Execution {
         }
     }
 
-    /// Two databases have changed places, and what was taken out of them goes back to where its list is now.
+    /// Called for SWAPDB, so that an undo puts elements back into the database that now has their list.
     func swapHandovers(_ first: Int, _ second: Int) {
         if clusterVersion < .second { return }
         rewriteHandovers { place, record in
@@ -108,7 +109,7 @@ extension Execution {
         }
     }
 
-    /// As `forgetHandovers` did it first: who had not confirmed an element by then was taken for one who had lost it.
+    /// The behaviour of `forgetHandovers` in cluster version 1: unconfirmed deliveries are dropped, and so count as lost.
     private func dropHandovers(from database: Int) {
         for (sequence, client) in handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else { continue }
@@ -121,8 +122,8 @@ extension Execution {
         }
     }
 
-    /// - Parameter change: gets the place of the database's number, behind which the number of commands stands, and the record; false where it leaves that
-    ///   as it is.
+    /// - Parameter change: gets the offset of the database byte (the command count follows it) and the stored value. Returns
+    ///   whether it changed the value.
     private func rewriteHandovers(_ change: (Int, ByteBuffer) -> Bool) {
         if handovers.isEmpty { return }
         for (sequence, _) in handovers.newestFirst() {
@@ -139,9 +140,9 @@ extension Execution {
         }
     }
 
-    /// Puts back what was taken out for clients that don't get it, the last first, so that all is in its place again.
+    /// Undoes pending deliveries. Pass the newest first, which restores the original order of elements.
     ///
-    /// - Parameter entry: of what was taken out by entries behind this one alone.
+    /// - Parameter entry: only pops by entries after this index are undone.
     func takeBack(_ pending: [Handovers.Pending], behind entry: LogIndex = .zero) {
         if pending.isEmpty { return }
         let (outerItem, outerDatabase) = (item, database)
@@ -180,7 +181,7 @@ extension Execution {
     }
 }
 
-/// The index over the records of handovers.
+/// The in-memory index of pending deliveries.
 final class Handovers {
     typealias Pending = (sequence: UInt64, client: ClientReference)
 
@@ -199,21 +200,21 @@ final class Handovers {
 
     func remove(_ sequence: UInt64, of client: ClientReference) { places.remove(Place(client: client, sequence: sequence)) }
 
-    /// Whether a client has something that is not confirmed.
+    /// Whether a client has a pending delivery.
     func has(_ client: ClientReference) -> Bool { places.first(skipping: { $0.client < client })?.client == client }
 
-    /// Whether any client of a node has.
+    /// Whether any client of a node has a pending delivery.
     func hasAny(of node: NodeID) -> Bool { places.first(skipping: { $0.client.owner < node })?.client.owner == node }
 
-    /// All pending deliveries, the last first.
+    /// All pending deliveries, newest first.
     func newestFirst() -> [Pending] { newestFirst(Array(places)) }
 
-    /// Those of one client.
+    /// The pending deliveries of one client, newest first.
     func newestFirst(of client: ClientReference) -> [Pending] {
         newestFirst(places.elements(skipping: { $0.client < client }).prefix { $0.client == client })
     }
 
-    /// Those of the clients of one node.
+    /// The pending deliveries of a node's clients, newest first.
     func newestFirst(of node: NodeID) -> [Pending] {
         newestFirst(places.elements(skipping: { $0.client.owner < node }).prefix { $0.client.owner == node })
     }

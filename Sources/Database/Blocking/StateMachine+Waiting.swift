@@ -1,25 +1,27 @@
 import Base
 
-// What becomes of waiting commands and handovers when a connection closes, a node ends, or nothing is heard of it.
+// Handles blocked commands and pending deliveries when a node becomes unreachable.
 extension StateMachine {
-    // MARK: nodes without a link
+    // MARK: absent nodes
 
-    /// Whether the clients of a node are passed over.
+    /// Whether a node is marked as unreachable, so that its blocked clients are skipped.
     package func isAbsent(_ node: NodeID) -> Bool { execution.waiters.absent.contains(node) }
 
-    /// Whether a node has clients that wait, or that have not got what was taken out for them.
+    /// Whether a node has blocked clients or pending deliveries.
     package func hasWaiting(_ node: NodeID) -> Bool {
         execution.hasWaiting(node)
     }
 
-    /// Whether a node has clients that have not got what was taken out for them.
+    /// Whether a node has pending deliveries.
     package func hasHandovers(_ node: NodeID) -> Bool { execution.handovers.hasAny(of: node) }
 
-    /// There is no link with a node: its clients are served no more until it is back, and what they can't have got goes back.
+    /// Marks a node as unreachable. Its blocked clients are skipped until it returns, and pops that they can't have received are
+    /// undone.
     ///
     /// - Parameters:
-    ///   - item: the last of its items that was applied when this was said. Where more were since, the node was there.
-    ///   - entry: the node may have applied the log up to here, and not further.
+    ///   - item: the node's last applied item when this was proposed. If more were applied since, the node is alive and nothing
+    ///     happens.
+    ///   - entry: the last log index that the node may have applied.
     func nodeAbsent(_ node: NodeID, _ incarnation: Incarnation, lastItem item: UInt64, through entry: LogIndex) {
         guard let session = sessions[node], session.incarnation == incarnation, session.lastApplied == item else { return }
         execution.setAbsent(node, true)

@@ -1,29 +1,29 @@
 import Base
 import RESP
 
-/// A command that found no data and waits for it: what is known of it besides its words, which are in its record.
+/// A blocked command. Its arguments are stored only in its system key.
 package final class Waiter {
-    /// Its place among all that wait: who came first has the lower number. The key of its record.
+    /// Gives the arrival order of all waiters, and is the name of the waiter's system key.
     let sequence: UInt64
     let client: ClientReference
-    /// The number of its item in the run of the client's node.
+    /// The item's sequence number within its node's incarnation.
     let item: UInt64
     let database: Int
-    /// What the client speaks.
+    /// The client's RESP version.
     let version: RESPVersion
-    /// What a key must hold for the command to be tried again.
+    /// The command is retried when a key holds a value of this type.
     let type: ValueType
-    /// Whether it is also tried again, and then fails, when a key is gone or has become something else (XREADGROUP).
+    /// Whether the command is also retried, and then fails, when a key is deleted or changes type (XREADGROUP).
     let needsKey: Bool
-    /// The group that it reads for (XREADGROUP).
+    /// The consumer group of an XREADGROUP.
     let group: [UInt8]?
-    /// The id of KV.ONCE, where it is carried out once.
+    /// The KV.ONCE id, if the command has one.
     let once: OnceID?
-    /// When it is given up, in milliseconds since 1970.
+    /// When the command times out, in milliseconds since 1970.
     let deadline: Int64?
-    /// Bytes of its record.
+    /// The size of its stored value.
     let byteCount: Int
-    /// Where it stands in line.
+    /// The lines it belongs to, one per key.
     var lines: [WaitingLine] = []
 
     init(_ head: WaiterRecord, group: [UInt8]?, sequence: UInt64, deadline: Int64?, byteCount: Int) {
@@ -41,12 +41,12 @@ package final class Waiter {
     }
 }
 
-/// What a waiting command's record says before its words. Little-endian; part of the format of stored states:
+/// The stored form of a blocked command: this header, then the arguments. Little-endian; part of the state file format:
 ///
 ///     client (20 bytes) | UInt64 item | UInt8 database | UInt8 protocol | UInt8 type | UInt8 flags
 ///     varint first key | varint keys | with the third flag: varint user
 ///     with the second flag: UInt64 UInt64 digest, varint length, id of KV.ONCE
-///     varint words | of each: varint length, bytes
+///     varint argument count | for each: varint length, bytes
 struct WaiterRecord {
     var client: ClientReference
     var item: UInt64
@@ -54,7 +54,7 @@ struct WaiterRecord {
     var version: RESPVersion
     var type: ValueType
     var needsKey: Bool
-    /// Which of the words are keys.
+    /// The indexes of the key arguments.
     var keys: Range<Int>
     var once: OnceID?
     /// `User.id`.
@@ -81,7 +81,7 @@ struct WaiterRecord {
         once.id.withView { RecordedWords.append($0, to: buffer) }
     }
 
-    /// Reads what `append(to:)` wrote; the words follow.
+    /// Reads what `append(to:)` wrote; the arguments follow.
     init?(_ reader: inout ByteReader) {
         guard let client = ClientReference(&reader), let item = reader.integer(UInt64.self),
             let database = reader.integer(UInt8.self), database < Execution.databases, let version = reader.integer(UInt8.self),
@@ -121,7 +121,7 @@ struct WaiterRecord {
     }
 }
 
-/// Words in a record: how many, then of each its length and its bytes.
+/// The encoding of stored arguments: a count, then each argument's length and bytes.
 enum RecordedWords {
     static func append(count: Int, to buffer: ByteBuffer) { buffer.append(variable: UInt64(count)) }
 
@@ -130,7 +130,7 @@ enum RecordedWords {
         buffer.append(word)
     }
 
-    /// Makes the next words of `reader` the arguments; they lie in its view. False where they are not whole.
+    /// Reads the next arguments, which point into the reader's view. Returns false if they are malformed.
     static func read(_ reader: inout ByteReader, into arguments: Arguments) -> Bool {
         arguments.removeAll(over: reader.view)
         guard let count = reader.variable(), count > 0, count <= CommandBatch.argumentsMax else { return false }

@@ -1,15 +1,15 @@
 import Base
 
-/// Those who wait for one key to hold a value of one type, first come first served.
+/// The clients blocked on one key for one value type, in arrival order.
 ///
-/// Readers of a stream's groups stand in a queue for each group: what there is nothing of for the first, there is not for those behind it. So thousands of
-/// them cost an XADD nothing but for who gets the entry.
+/// XREADGROUP clients have one queue per consumer group. If a group has nothing for its first waiter, it has nothing for the
+/// others. So with thousands of blocked readers, an XADD pays only for those that get the entry.
 final class WaitingLine {
-    /// Those that a key has the same for.
+    /// Waiters for which the key has the same data available.
     final class Queue {
-        /// The name of a stream's group; nil for all who are no readers of one.
+        /// The consumer group; nil for waiters other than XREADGROUP.
         let group: [UInt8]?
-        /// The numbers of the waiters, ascending.
+        /// The waiters' sequence numbers, ascending.
         fileprivate(set) var sequences: OrderedSet<UInt64> = OrderedSet()
 
         fileprivate init(group: [UInt8]?) { self.group = group }
@@ -18,9 +18,9 @@ final class WaitingLine {
     let database: Int
     let key: [UInt8]
     let type: ValueType
-    /// Those in which anybody stands.
+    /// The non-empty queues.
     fileprivate var queues: [[UInt8]?: Queue] = [:]
-    /// Waiters that belong here, those of absent nodes included.
+    /// The number of waiters, including those of absent nodes.
     fileprivate var members = 0
     /// The waiter that was added last: a command may name a key twice.
     fileprivate var lastAdded: UInt64?
@@ -35,7 +35,7 @@ final class WaitingLine {
 
     fileprivate var isEmpty: Bool { queues.isEmpty }
 
-    /// The numbers of all who stand here, ascending.
+    /// The sequence numbers of all queued waiters, ascending.
     fileprivate var sequences: [UInt64] { queues.values.flatMap(\.sequences).ordered() }
 
     fileprivate func enter(_ waiter: Waiter) {
@@ -49,7 +49,7 @@ final class WaitingLine {
         if queue.sequences.isEmpty { queues[waiter.group] = nil }
     }
 
-    /// The walk through those who stand here, in the order in which they came.
+    /// Iterates over the waiters of all queues in arrival order.
     struct Walk {
         private struct Head: Comparable {
             let sequence: UInt64
@@ -68,14 +68,14 @@ final class WaitingLine {
             }
         }
 
-        /// The next one, who may have gone meanwhile.
+        /// The next waiter, which may have been removed in the meantime.
         mutating func step() -> (sequence: UInt64, queue: Queue)? {
             guard let head = heads.first else { return nil }
             heads.remove(head)
             return (head.sequence, head.queue)
         }
 
-        /// Goes on in a queue, behind one who stood in it.
+        /// Continues with the waiter after `sequence` in `queue`.
         mutating func goOn(in queue: Queue, behind sequence: UInt64) {
             if let next = queue.sequences.first(skipping: { $0 <= sequence }) { heads.insert(Head(sequence: next, queue: queue)) }
         }
@@ -84,21 +84,21 @@ final class WaitingLine {
     var walk: Walk { Walk(self) }
 }
 
-/// The index over the records of waiting commands: who waits for which key, and which keys have changed. Made anew from the records when a
-/// state is loaded. The order of its dictionaries decides nothing.
+/// The in-memory index of blocked commands: which clients block on which keys, and which of those keys have changed. It is
+/// rebuilt from the system keys when a state is loaded. No result depends on dictionary order.
 package final class WaitingLines {
     private let seed: UInt64
     private var waiters: [UInt64: Waiter] = [:]
     private var byClient: [ClientReference: UInt64] = [:]
     private var countByNode: [NodeID: Int] = [:]
-    /// Those with an id of KV.ONCE, by id and `User.id`.
+    /// Waiters with a KV.ONCE id, by id and `User.id`.
     private var byOnceID: [[UInt8]: [UInt64: OrderedSet<UInt64>]] = [:]
     /// By a hash of database and key.
     private var lines: [UInt64: [WaitingLine]] = [:]
     private var ready = RingBuffer<WaitingLine>()
-    /// Bytes of all waiters' records.
+    /// The total stored size of all waiters.
     private(set) var byteCount = 0
-    /// Nodes whose clients are passed over, as nothing is heard of them.
+    /// Unreachable nodes, whose clients are skipped.
     private(set) var absent: [NodeID] = []
 
     init(seed: UInt64) { self.seed = seed }
@@ -109,17 +109,17 @@ package final class WaitingLines {
 
     subscript(sequence: UInt64) -> Waiter? { waiters[sequence] }
 
-    /// What a client waits with.
+    /// The client's blocked command, if any.
     package func waiter(of client: ClientReference) -> Waiter? { byClient[client].flatMap { waiters[$0] } }
 
-    /// Who waits with an id of KV.ONCE: more than one, when a client has sent it again.
+    /// The waiters with a KV.ONCE id. There are several if a client has retried the command.
     ///
     /// - Parameter user: nil for all users.
     func waiting(with id: [UInt8], user: UInt64?) -> [Waiter] {
         queues(with: id, user: user).flatMap { $0 }.ordered().compactMap { waiters[$0] }
     }
 
-    /// The digest of the command that waits with an id. All that wait with it have the same one.
+    /// The digest of the command blocked with this KV.ONCE id. All waiters with one id have the same digest.
     func digestWaiting(with id: [UInt8], user: UInt64?) -> Digest? {
         queues(with: id, user: user).compactMap(\.first).min().flatMap { waiters[$0]?.once?.digest }
     }
@@ -130,30 +130,30 @@ package final class WaitingLines {
         return users[user].map { [$0] } ?? []
     }
 
-    /// Whether clients of a node wait.
+    /// Whether a node has blocked clients.
     func hasAny(of node: NodeID) -> Bool { countByNode[node] != nil }
 
-    /// Keys that somebody waits for, as whatever type. For INFO: two with one hash count once.
+    /// The number of keys that clients are blocked on, for INFO. Keys with the same hash count once.
     var keyCount: Int { lines.values.count { $0.contains { !$0.isEmpty } } }
 
-    /// Keys whose end somebody waits for, too (XREADGROUP).
+    /// The number of keys whose deletion would unblock a client (XREADGROUP).
     var keysThatAreNeeded: Int {
         lines.values.reduce(0) { count, found in
             count + found.count { line in line.queues.keys.contains { $0 != nil } }
         }
     }
 
-    /// Clients of a node whose wait ends by itself.
+    /// The number of a node's blocked clients that have a timeout.
     func countWithDeadline(of node: NodeID) -> Int {
         waiters.values.count { $0.deadline != nil && $0.client.owner == node }
     }
 
-    /// All waiters in the order in which they came.
+    /// All waiters in arrival order.
     var inOrder: [Waiter] { waiters.values.ordered { $0.sequence < $1.sequence } }
 
-    // MARK: standing in line
+    // MARK: adding and removing
 
-    /// Adds a waiter, who may have come before others that are there (when an index is made anew, or a node is back).
+    /// Adds a waiter. It may be older than existing waiters, for example while the index is rebuilt.
     func add(_ waiter: Waiter, keys: [ByteView]) {
         check(waiters[waiter.sequence] == nil && byClient[waiter.client] == nil, "a client waits with one command")
         waiters[waiter.sequence] = waiter
@@ -207,7 +207,7 @@ package final class WaitingLines {
         return line
     }
 
-    /// Who stands in line for a key, first come first.
+    /// The clients blocked on a key, in arrival order.
     func line(for key: ByteView, _ type: ValueType, in database: Int) -> [ClientReference] {
         let line = lines[hash(key, database)]?.first { line in
             line.type == type && line.database == database && line.key.withView { $0.equals(key) }
@@ -215,7 +215,7 @@ package final class WaitingLines {
         return line?.sequences.compactMap { waiters[$0]?.client } ?? []
     }
 
-    /// Forgets a line that nobody belongs to.
+    /// Removes a line that has no members.
     private func drop(_ line: WaitingLine) {
         let hash = line.key.withView { self.hash($0, line.database) }
         lines[hash]?.removeAll { $0 === line }
@@ -224,7 +224,7 @@ package final class WaitingLines {
 
     // MARK: changed keys
 
-    /// Notes that a key has changed: who waits for it is tried again when the item is done.
+    /// Notes that a key has changed. Its waiters are retried at the end of the item.
     func changed(_ key: ByteView, _ database: Int) {
         guard let found = lines[hash(key, database)] else { return }
         for line in found where line.database == database && line.key.withView({ $0.equals(key) }) { markReady(line) }
@@ -248,16 +248,16 @@ package final class WaitingLines {
         return line
     }
 
-    // MARK: nodes that are not heard of
+    // MARK: absent nodes
 
-    /// Passes the clients of a node over until it is back. They keep their places.
+    /// Skips a node's clients until `unpark`. They keep their places in the order.
     func park(_ node: NodeID) {
         if absent.contains(node) { return }
         absent.append(node)
         for waiter in inOrder where waiter.client.owner == node { leave(waiter) }
     }
 
-    /// Lets the clients of a node into their places again; what they wait for may be there.
+    /// Puts a node's clients back into their queues and schedules a retry, since data may have arrived.
     func unpark(_ node: NodeID) {
         guard let place = absent.firstIndex(of: node) else { return }
         absent.remove(at: place)

@@ -1,21 +1,22 @@
 import Base
 
-/// Where what is stored changes its form: the last size, count or number of each form, found by asking the code that decides.
+/// The boundaries at which a value's encoding ("form") changes: the last size, count or integer of each encoding. They are found
+/// by probing the code that chooses the encoding.
 ///
-/// The generators of commands draw on both sides of every border (`kvdiff`, `kvsim`, `kvfuzz`). A test stores values of every size and looks
-/// where the bytes around them change: each such place must be here.
+/// The command generators (`kvdiff`, `kvsim`, `kvfuzz`) pick values on both sides of every boundary. A test stores values of
+/// every size and checks that each point where the encoding changes is listed here.
 package struct FormBorders: Sendable {
-    /// Longer values are not drawn: what lies behind them costs megabytes, and has tests of its own.
+    /// The maximum generated value size. Larger boundaries would cost megabytes and have their own tests.
     package static let bytesMax = Digest.pieceBytes + 4096
-    /// Nor are larger collections.
+    /// The maximum generated collection size.
     package static let countMax = 20_000
 
-    /// The last size of each form of an element, value or member, by the type of the key; ascending.
+    /// For each key type, the last element size of each encoding, ascending.
     private let bytes: [[Int]]
-    /// The last number of elements of each form, by the type of the key; ascending.
+    /// For each key type, the last element count of each encoding, ascending.
     private let counts: [[Int]]
 
-    /// The borders where collections leave their small forms at these limits.
+    /// Computes the boundaries for these collection limits.
     package init(_ limits: CollectionLimits) {
         bytes = ValueType.allCases.map { FormBorders.bytes(of: $0, limits) }
         counts = ValueType.allCases.map { FormBorders.counts(of: $0, limits) }
@@ -24,19 +25,19 @@ package struct FormBorders: Sendable {
     package func bytes(of type: ValueType) -> [Int] { bytes[Int(type.rawValue)] }
     package func counts(of type: ValueType) -> [Int] { counts[Int(type.rawValue)] }
 
-    // MARK: drawing
+    // MARK: random choices
 
-    /// A size of an element on one side of a border, mostly a small one.
+    /// A random element size next to a boundary, usually a small one.
     package func drawBytes(of type: ValueType, most: Int = bytesMax, _ random: inout RandomGenerator) -> Int {
         FormBorders.draw(bytes(of: type), most: most, usual: 300, &random)
     }
 
-    /// A number of elements on one side of a border, mostly a small one.
+    /// A random element count next to a boundary, usually a small one.
     package func drawCount(of type: ValueType, most: Int = countMax, _ random: inout RandomGenerator) -> Int {
         max(1, FormBorders.draw(counts(of: type), most: most, usual: 150, &random))
     }
 
-    /// An integer on one side of a border.
+    /// A random integer next to a boundary.
     package static func drawInteger(_ random: inout RandomGenerator) -> Int64 {
         integers[random.index(below: integers.count)] &+ Int64(random.index(below: 2))
     }
@@ -45,16 +46,16 @@ package struct FormBorders: Sendable {
         let bound = random.chance(1, in: 2) ? min(usual, most) : most
         let allowed = borders.prefix { $0 < bound }.count
         if allowed == 0 { return 1 }
-        // The last of the one form, the first of the other, and one more now and then.
+        // The last value of one encoding, the first of the next, or occasionally the second.
         return borders[random.index(below: allowed)] + [0, 0, 1, 1, 1, 2][random.index(below: 6)]
     }
 
     // MARK: sizes
 
-    /// What depends on a size: a number that grows with it; where it does, another form begins.
+    /// A non-decreasing function of size that steps up wherever the encoding changes.
     private typealias Form = @Sendable (Int) -> Int
 
-    /// Bytes for which only their number counts.
+    /// Filler bytes; only their length matters.
     private static let sample = [UInt8](repeating: UInt8(ascii: "x"), count: bytesMax)
 
     private static func withSample<Result>(_ count: Int, _ body: (ByteView) -> Result) -> Result {
@@ -68,9 +69,9 @@ package struct FormBorders: Sendable {
         return buffer.count
     }
 
-    /// Forms of byte strings wherever they are: the numbers in front of them, and the pieces in which they are digested.
+    /// Encodings that apply to all byte strings: their length prefixes, and the chunks in which they are hashed.
     private static let everywhere: [Form] = [
-        // In a state file by itself, and as an element; in an entry of the log as the first of these.
+        // The length of a string and of an element in a state file. Log entries use the first form.
         { size in written { $0.append(variable: UInt64(size)) } },
         { size in written { $0.append(variable: UInt64(size) << 1) } },
         // In a dump: the length, and whether it is compressed.
@@ -82,17 +83,17 @@ package struct FormBorders: Sendable {
         },
         { ($0 + Digest.pieceBytes - 1) / Digest.pieceBytes },
     ]
-    /// In a packed list: what surrounds it, and the length of the whole in a state file.
+    /// In a packed list: the entry's overhead, and the list's length prefix in a state file.
     private static let packed: [Form] = [
         { size in withSample(size) { entryBytes($0) } - size },
         { size in written { $0.append(variable: UInt64(withSample(size) { entryBytes($0) })) } },
     ]
-    /// What a node of a stream has besides its one value: a field of one byte and six integers.
+    /// The size of a one-value stream node without that value: a one-byte field and six integers.
     private static let nodeBytes = 13
 
     private static func entryBytes(_ bytes: ByteView) -> Int { PackedEntry.totalBytes(PackedElement(raw: bytes)) }
 
-    /// Borders that no limit moves, by type.
+    /// The boundaries that don't depend on configured limits, by type.
     private static let fixedBytes: [[Int]] = ValueType.allCases.map { type in
         let own: [Form] =
             switch type {
@@ -108,7 +109,7 @@ package struct FormBorders: Sendable {
         return changes(of: everywhere + own, from: 0, to: bytesMax - 1)
     }
 
-    /// The numbers behind which one of the forms is another, ascending.
+    /// The numbers after which any of the encodings changes, ascending.
     private static func changes(of forms: [Form], from low: Int, to high: Int) -> [Int] {
         if low == high || forms.allSatisfy({ $0(low) == $0(high) }) { return [] }
         if low + 1 == high { return [low] }
@@ -116,8 +117,8 @@ package struct FormBorders: Sendable {
         return changes(of: forms, from: low, to: middle) + changes(of: forms, from: middle, to: high)
     }
 
-    /// The last sizes of an element with which a chunk has room: for limits from -5 to 0 and more. It is asked for before an element is added,
-    /// with the element's bytes, and when a chunk is chosen, with those of its entry.
+    /// The largest element sizes that fit a list chunk, for limits from -5 to 0 and above. The limit is checked twice: with the
+    /// element's size before an insertion, and with its encoded size when a chunk is chosen.
     private static let chunkBytes: [[Int]] = (-5...0).map { limit in
         @Sendable func isExceeded(_ bytes: Int) -> Int {
             ListChunkLimit(limit).isExceeded(bytes: PackedList.frameBytes + bytes, count: 1) ? 1 : 0
@@ -151,11 +152,11 @@ package struct FormBorders: Sendable {
         switch type {
         case .string: own = []
         case .list:
-            // A chunk, and as many of them as a node has, where they are limited by their elements.
+            // If chunks are limited by element count: one full chunk, and one full node of chunks.
             own = limits.listSize < 0 ? [] : [max(limits.listSize, 1), max(limits.listSize, 1) * CountedNode.childrenMax]
         case .set: own = [limits.setEntries, limits.setIntegers]
         case .sortedSet: own = [limits.sortedSetEntries]
-        // Of the fields, and of those with deadlines.
+        // The limits for fields, and for fields with TTLs.
         case .hash: own = [limits.hashEntries, CollectionLimits().sortedSetEntries]
         case .stream: own = [limits.streamNodeEntries, limits.streamNodeEntries * CountedNode.childrenMax]
         }
@@ -165,7 +166,7 @@ package struct FormBorders: Sendable {
 
     // MARK: integers
 
-    /// The last integers of their forms; ascending.
+    /// The last integer of each encoding, ascending.
     package static let integers: [Int64] = {
         let forms: [@Sendable (Int64) -> Int] = [
             { PackedEntry.totalBytes(PackedElement(integer: $0)) }, { IntegerSet.width(of: $0) },
@@ -177,7 +178,7 @@ package struct FormBorders: Sendable {
             },
             { number in written { RDBWriter($0).string(decimal: number) } },
         ]
-        // Every form ends beside a power of two.
+        // Every encoding ends next to a power of two.
         var candidates: Set<Int64> = [-1]
         for bits in 0..<63 {
             let power = Int64(1) << Int64(bits)

@@ -1,11 +1,13 @@
 import Base
 
-/// Looks through a state for the forms in which it is kept.
+/// Finds which encodings a state uses.
 ///
-/// A form counts as met when it stands in a state that was read back (`StateMachine.readBack`): what was only written proves nothing.
+/// An encoding counts as covered only in a state that was written and loaded again (`StateMachine.readBack`); writing alone
+/// proves nothing.
 package struct FormSurvey {
     package private(set) var forms = StoredForms()
-    /// What a state file keeps of how values lie, besides their content: the digest does not cover it, and it must come back all the same.
+    /// A digest of the value layout that a state file preserves. The state's digest does not cover it, but it must survive a
+    /// reload.
     package private(set) var layout = Digest()
     private let limits: CollectionLimits
 
@@ -50,7 +52,7 @@ package struct FormSurvey {
             if set.encoding == .listpack { forms.insert(.packedSet) }
             if set.encoding == .hashtable { forms.insert(.setTable) }
             note(set.page, isRoot: true)
-            // The width stays when the widest member goes.
+            // The integer width does not shrink when the widest member is removed.
             shape.append(UInt64(set.encoding == .intset ? set.page.level : 0))
         case let set as SortedSetValue: note(set)
         case let hash as HashValue:
@@ -68,7 +70,7 @@ package struct FormSurvey {
 
     // MARK: pages
 
-    /// Notes the pages of a list, whose tree is kept as it is.
+    /// Notes the pages of a list, whose tree shape is preserved.
     private mutating func note(chunks page: Page, isRoot: Bool = true, _ shape: inout Digest) {
         shape.append(UInt64(page.count))
         if page.kind == .inner {

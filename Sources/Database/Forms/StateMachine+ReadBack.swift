@@ -1,24 +1,24 @@
 import Base
 
 extension StateMachine {
-    /// What a state that was written and read back is.
+    /// The result of serializing a state and loading it again.
     package struct ReadBack {
         package var machine: StateMachine
-        /// The forms that were written, and met again.
+        /// The encodings found in the loaded state.
         package var forms: StoredForms
     }
 
-    /// Why it is not what was written.
+    /// Why the loaded state differs from the original.
     package struct ReadBackError: Error {
         /// One line.
         package var text: String
     }
 
-    /// Writes the state as state files have it, reads that back, and compares what has come of it: the state, and how its values lie.
+    /// Serializes the state in the state file format, loads it again, and compares content and value layout.
     ///
-    /// For tests and the drivers that generate commands: it takes as long as the state is large.
+    /// For tests and command generators. It takes time proportional to the state's size.
     ///
-    /// - Parameter budgetBytes: of a step of the record.
+    /// - Parameter budgetBytes: the size of each encoding step.
     package func readBack(budgetBytes: Int = 1 << 20) throws(ReadBackError) -> ReadBack {
         guard let record = beginRecord() else { throw ReadBackError(text: "too many records are open") }
         let bytes = ByteBuffer()

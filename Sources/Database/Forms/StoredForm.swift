@@ -1,13 +1,14 @@
 import Base
 
-/// The forms in which a state is kept and written. Whoever generates commands is to meet all of them (`FormSurvey`); the names are for people.
+/// The encodings that a state can contain. Command generators should cover all of them (`FormSurvey`). The names appear in
+/// reports.
 package enum StoredForm: UInt8, CaseIterable, Sendable {
     // Strings.
     case integerString, shortString, rawString, longString, stringInPieces
     case sparseHyperLogLog, denseHyperLogLog
     case keyWithDeadline
 
-    // Elements of packed lists, by the encoding that an entry begins with, and by the bytes of its length behind it.
+    // Elements of packed lists, by their encoding byte and by the size of their backward length.
     case integerOf7Bits, integerOf13Bits, integerOf16Bits, integerOf24Bits, integerOf32Bits, integerOf64Bits
     case bytesUpTo63, bytesUpTo4095, bytesFrom4096
     case entryLengthOfTwoBytes, entryLengthOfThreeBytes
@@ -25,7 +26,7 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     // Hashes.
     case packedHash, packedHashWithDeadlines, hashTable, hashTableWithDeadlines, manyFieldDeadlines
 
-    // The trees of tables: one leaf, several, and elements that are pages of their own.
+    // Hash table trees: one leaf, several leaves, and elements stored in their own pages.
     case tableOfOneLeaf, tableOfLeaves, tableElementOutsideOfItsLeaf
 
     // Streams.
@@ -33,7 +34,7 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     case entryWithSharedFields, entryWithOwnFields, deletedEntry
     case streamGroup, streamConsumer, pendingEntry
 
-    // Beside the keys.
+    // State other than keys.
     case severalDatabases, changedParameter, commandInPieces
 }
 
@@ -43,13 +44,13 @@ package struct StoredForms: Equatable, Sendable {
 
     package init() { check(StoredForm.allCases.count <= 64, "there is a bit for each form") }
 
-    /// From its text.
+    /// Parses `text`.
     package init?(text: some StringProtocol) {
         guard let bits = UInt64(text, radix: 16) else { return nil }
         self.bits = bits
     }
 
-    /// For another process.
+    /// A text form, for passing to another process.
     package var text: String { String(bits, radix: 16) }
 
     package func contains(_ form: StoredForm) -> Bool { bits & 1 << UInt64(form.rawValue) != 0 }
@@ -57,29 +58,29 @@ package struct StoredForms: Equatable, Sendable {
     package mutating func formUnion(_ other: StoredForms) { bits |= other.bits }
 }
 
-/// How often each form was met.
+/// How often each form was covered.
 package struct FormCounts: Equatable, Sendable {
     private var counts = [Int](repeating: 0, count: StoredForm.allCases.count)
-    /// The forms that are to be met.
+    /// The forms that should be covered.
     private let wanted: [StoredForm]
 
-    /// - Parameter without: forms that whoever counts can't meet.
+    /// - Parameter without: forms that the caller can't produce.
     package init(without: [StoredForm] = []) { wanted = StoredForm.allCases.filter { !without.contains($0) } }
 
     package subscript(form: StoredForm) -> Int { counts[Int(form.rawValue)] }
 
-    /// Counts the forms of one state more.
+    /// Counts the forms of one more state.
     package mutating func add(_ forms: StoredForms) {
         for form in StoredForm.allCases where forms.contains(form) { counts[Int(form.rawValue)] += 1 }
     }
 
-    /// Counts what another process has counted.
+    /// Adds a count from another process.
     package mutating func add(_ form: StoredForm, _ count: Int) { counts[Int(form.rawValue)] += count }
 
-    /// The forms that were never met.
+    /// The forms that were never covered.
     package var missing: [StoredForm] { wanted.filter { self[$0] == 0 } }
 
-    /// What a run says of them, in one line.
+    /// A one-line coverage report.
     package var summary: String {
         let rarest = wanted.filter { self[$0] > 0 }.ordered { (self[$0], $0.rawValue) < (self[$1], $1.rawValue) }.prefix(3)
         var text = "\(wanted.count - missing.count) of \(wanted.count) stored forms read back"

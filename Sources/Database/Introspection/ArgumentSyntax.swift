@@ -11,23 +11,23 @@ package struct ArgumentSyntax: Equatable, Sendable {
 
     package var name: String
     package var kind: Kind
-    /// The keyword in front of it, or that it is.
+    /// The keyword that precedes the argument, or that is the argument.
     package var token: String?
     package var isOptional = false
-    /// Whether it may be given again and again.
+    /// Whether it may be repeated.
     package var isMultiple = false
-    /// Whether its keyword is given again, too.
+    /// Whether its keyword is repeated too.
     package var repeatsToken = false
     /// The parts of a block, the alternatives of a choice.
     package var arguments: [ArgumentSyntax] = []
 
-    /// The arguments that a text says, in the notation of `SyntaxParsing`.
+    /// Parses a syntax text in the notation of `SyntaxParsing`.
     static func arguments(_ text: String) -> [ArgumentSyntax] {
         var parsing = SyntaxParsing(text)
         return parsing.all()
     }
 
-    // Parts that commands of several families have.
+    // Syntax fragments that several command families share.
     package static let lifetime = "EX seconds:i | PX milliseconds:i | EXAT unix-time-seconds:t | PXAT unix-time-milliseconds:t"
     package static let scan = "cursor:i [MATCH pattern:p] [COUNT count:i]"
 
@@ -51,14 +51,14 @@ package struct ArgumentSyntax: Equatable, Sendable {
     }
 }
 
-/// Reads the notation in which definitions of commands have their syntax:
+/// Parses the syntax notation of command definitions:
 ///
 ///     name        a string; `name:i` an integer, `:d` a double, `:k` a key, `:p` a pattern, `:t` a time since 1970
-///     WORD        a keyword; with the name or block behind it one argument, by itself a switch
+///     WORD        a keyword; one argument together with a following name or block, otherwise a flag
 ///     [ … ]       optional
 ///     ( … )       a block
 ///     a | b       alternatives, inside brackets
-///     x...        again and again; `x++` with its keyword each time
+///     x...        repeated; `x++` with its keyword each time
 struct SyntaxParsing {
     private enum Item: Equatable {
         case open(Bool), close, bar, more(Bool), word(String)

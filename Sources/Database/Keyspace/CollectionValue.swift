@@ -2,21 +2,21 @@ import Base
 
 /// A value that is not a string: list, set, sorted set, hash, stream. The keyspace holds one reference to it.
 ///
-/// A class hierarchy rather than a protocol: the dispatch is one indirect call, and a reference fits the entry's word.
-/// A subclass is `final`, changes itself in place and never knows its key, its deadline or its database. A collection
-/// without elements does not exist in the keyspace: the command that takes the last one deletes the key
-/// (`Execution.changed(_:at:)` does it). Streams alone stay (`staysEmpty`).
+/// A class hierarchy rather than a protocol: the dispatch is one indirect call, and a reference fits the entry's word. A subclass
+/// is `final`, changes itself in place and never knows its key, its TTL or its database. A collection without elements does not
+/// exist in the keyspace: the command that takes the last one deletes the key (`Execution.changed(_:at:)` does it). Only streams
+/// may be empty (`staysEmpty`).
 @usableFromInline package class CollectionValue {
-    /// Bytes that the keyspace has counted for this value; kept by `Keyspace` alone.
+    /// The size that the keyspace has accounted for this value. Only `Keyspace` sets it.
     final var accountedBytes = 0
-    /// The entry whose value this is; nil outside of the keyspace. Kept by `Keyspace` alone.
+    /// The key that holds this value; nil outside a keyspace. Only `Keyspace` sets it.
     final var entry: StoredKey?
-    /// Whether `OpenValues` has it on its list, and with it the reference that is the entry's otherwise.
+    /// Whether the value is in `OpenValues`, which then holds the reference instead of the entry.
     final var isOpen = false
 
     package init() {}
 
-    /// What the object itself takes of memory, about.
+    /// The approximate size of the object itself.
     static let objectBytes = 64
 
     /// The type; the same for all instances of a subclass.
@@ -32,7 +32,7 @@ import Base
     /// Whether the key stays when the last element goes.
     package var staysEmpty: Bool { false }
 
-    /// What there is to free, in elements: whether the value is freed in steps.
+    /// The cost of freeing the value, in elements. It decides whether the value is freed lazily.
     package var elementsToFree: Int { count }
 
     /// Bytes of memory that the value takes, its own object included, in constant time. An estimate that goes up and
@@ -41,15 +41,15 @@ import Base
         unreachable("a collection accounts for its memory")
     }
 
-    /// Whether the value is a page and nothing else, which can stand in the entry by itself (`OpenValues`).
+    /// Whether the value is just one page, which the entry can store without this object (`OpenValues`).
     var isBarePage: Bool { false }
 
-    /// Gives the page away, with the count of owners that the value had in it. Only of a value that is a bare page.
+    /// Transfers the page and its reference to the caller. Requires `isBarePage`.
     func giveUpPage() -> Page {
         unreachable("only a value that is a bare page gives it up")
     }
 
-    /// Takes over a page that was given up by a value of the same type. Only of a value without a page.
+    /// Adopts a page that a value of the same type gave up. Requires that this value has no page.
     func take(_ page: Page) { unreachable("only a value that can be a bare page takes one over") }
 
     /// What OBJECT ENCODING answers.
@@ -68,14 +68,13 @@ import Base
         unreachable("a collection can be copied")
     }
 
-    /// Whether a copy still has all its pages in common with the value that it was made of: nothing was changed since.
+    /// Whether a copy still shares all its pages with the original, which means that neither has changed.
     func sharesContent(with other: CollectionValue) -> Bool {
         unreachable("a collection compares its pages")
     }
 
-    /// Frees a part of the content of a value that nobody uses any more, of up to `budget` elements, and lowers the budget by
-    /// what was done. True when what is left can go at once. Values that can be large override it, so that dropping a
-    /// million elements is no stall.
+    /// Frees up to `budget` elements of an unused value and subtracts the work from `budget`. Returns true when the rest can be
+    /// freed at once. Types that can be large override it, so that deleting a million elements does not stall the node.
     package func discard(budget: inout Int) -> Bool {
         budget -= min(budget, 1 + elementsToFree)
         return true

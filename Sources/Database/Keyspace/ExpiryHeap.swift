@@ -1,12 +1,12 @@
 import Base
 
-/// The keys of one keyspace that have a deadline, soonest first: a heap of four children per node in which every entry
-/// knows its place, so that a changed or dropped deadline leaves nothing behind.
+/// The keys of one keyspace that have a TTL, earliest expiry first. It is a 4-ary heap in which each key stores its position, so
+/// changing or removing a TTL leaves no stale element.
 ///
-/// The order is total and does not depend on layout or history (deadline, then hash, then key): every node removes
-/// expired keys in the same order.
+/// The order (expiry time, then hash, then key) is total and independent of layout and history, so every node removes expired
+/// keys in the same order.
 final class ExpiryHeap {
-    /// What is known of a key without looking at it.
+    /// Caches what comparisons need, to avoid reading the key.
     struct Element {
         var deadline: Int64
         var hash: UInt64
@@ -15,9 +15,9 @@ final class ExpiryHeap {
 
     /// The elements, in pages so that growing copies none of them.
     private var pages: [UnsafeMutablePointer<Element>] = []
-    /// Keys with a deadline.
+    /// The number of keys with a TTL.
     private(set) var count = 0
-    /// Sum of all deadlines, for the average time to live. Wraps; only the difference from `count` times now matters.
+    /// The sum of all expiry times, for the average TTL. It may wrap: only its difference from `count` * now matters.
     private(set) var deadlineSum: Int64 = 0
 
     /// Elements of a page. Small, because the first key with a TTL allocates one and it counts towards `maxmemory`.
@@ -28,7 +28,7 @@ final class ExpiryHeap {
     /// The key that expires first.
     var first: Element? { count == 0 ? nil : self[0] }
 
-    /// The key at a place below `count`.
+    /// The key at a heap position below `count`.
     func entry(at index: Int) -> StoredKey { self[index].entry }
 
     /// Bytes of memory.
@@ -55,12 +55,12 @@ final class ExpiryHeap {
     private func removeLast() -> Element {
         let last = self[count - 1]
         count -= 1
-        // One empty page stays, so that a count around a page's end does not allocate each time.
+        // Keep one spare page, so that a count near a page boundary does not allocate repeatedly.
         if pages.count * ExpiryHeap.pageElements >= count + 2 * ExpiryHeap.pageElements { pages.removeLast().deallocate() }
         return last
     }
 
-    /// Adds an entry that has its deadline set.
+    /// Adds a key whose expiry time is set.
     func insert(_ entry: StoredKey, hash: UInt64) {
         let deadline = entry.deadlineField
         deadlineSum &+= deadline
@@ -69,7 +69,7 @@ final class ExpiryHeap {
         siftUp(count - 1)
     }
 
-    /// Takes an entry out.
+    /// Removes a key.
     func remove(_ entry: StoredKey) {
         let index = position(of: entry)
         deadlineSum &-= self[index].deadline
@@ -82,7 +82,7 @@ final class ExpiryHeap {
         siftUp(index)
     }
 
-    /// Follows a deadline that was changed in the entry.
+    /// Repositions a key after its expiry time changed.
     func deadlineChanged(_ entry: StoredKey) {
         let index = position(of: entry)
         deadlineSum &+= entry.deadlineField &- self[index].deadline
@@ -91,7 +91,7 @@ final class ExpiryHeap {
         siftUp(index)
     }
 
-    /// Follows an entry that was moved to another allocation (same key, same deadline).
+    /// Updates the pointer to a key that was reallocated with the same expiry time.
     func moved(to entry: StoredKey) {
         let index = entry.heapIndex
         check(index >= 0 && index < count, "an entry with a deadline has a place in the heap")
@@ -99,7 +99,7 @@ final class ExpiryHeap {
         self[index].entry = entry
     }
 
-    /// Keys whose deadline is at or before a time. Looks at these and their children alone.
+    /// The number of keys that expire at or before `time`. Visits only those and their children.
     func countDue(by time: Int64) -> Int {
         guard let first, first.deadline <= time else { return 0 }
         var due = 0

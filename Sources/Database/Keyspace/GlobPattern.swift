@@ -20,10 +20,10 @@ private struct GlobMatcher {
     let pattern: ByteView
     let text: ByteView
     let ignoringCase: Bool
-    /// A star's rest was not found: longer matches of the stars before it are of no use.
+    /// Set when the text after a star can't match anywhere, so backtracking to earlier stars is pointless.
     var isHopeless = false
 
-    /// Stars in one pattern that are followed; a pattern with more matches nothing.
+    /// The maximum number of stars in a pattern; a pattern with more matches nothing.
     static let depthMax = 1000
 
     /// Whether a byte of a pattern stands for itself.

@@ -1,7 +1,6 @@
 import Base
 
-/// What was dropped as a whole (FLUSHALL, FLUSHDB, large collections) and is still to be freed, in bounded steps, so that no
-/// entry of the log stalls on it.
+/// The lazy-free queue. Flushed databases and large deleted collections are freed in bounded steps, so that no log entry stalls.
 package final class Graveyard {
     /// A flushed database's table.
     private struct Table {
@@ -34,7 +33,7 @@ package final class Graveyard {
         pendingBytes += bytes
     }
 
-    /// Takes over what is long to free of an entry that is about to be freed. A bare page is one allocation.
+    /// Queues the collection of a key that is about to be freed. A bare page is one allocation and needs no queueing.
     func bury(collectionOf entry: StoredKey) {
         if !entry.isString, entry.barePage == nil { bury(entry.collection) }
     }
@@ -76,7 +75,7 @@ package final class Graveyard {
         return count
     }
 
-    /// Frees one entry and lets go of its collection.
+    /// Frees one key and releases its collection.
     static func free(_ entry: StoredKey) {
         if !entry.isString {
             if let page = entry.barePage {

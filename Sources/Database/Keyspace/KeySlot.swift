@@ -1,10 +1,10 @@
 import Base
 
-/// The hash slots of Redis Cluster. Nothing here is divided by them: clients compute them, and ask.
+/// Redis Cluster's hash slots. Data is not sharded by them; they exist because cluster clients ask for them.
 package enum KeySlot {
     package static let count = 16_384
 
-    /// The slot of a key: of its first `{tag}` that is not empty, else of all of it.
+    /// The slot of a key: the hash of its first `{tag}` if that is not empty, otherwise of the whole key.
     package static func of(_ key: ByteView) -> Int {
         guard let open = key.firstIndex(of: UInt8(ascii: "{")) else { return checksum(key) }
         let rest = key.dropFirst(open + 1)
@@ -12,7 +12,7 @@ package enum KeySlot {
         return checksum(rest.slice(0, end))
     }
 
-    /// CRC16 with the polynomial 0x1021, from 0 on (XMODEM), without its two upper bits.
+    /// CRC16/XMODEM (polynomial 0x1021, initial value 0), reduced to 14 bits.
     private static func checksum(_ bytes: ByteView) -> Int {
         var crc: UInt16 = 0
         for index in 0..<bytes.count { crc = crc << 8 ^ table[Int(crc >> 8 ^ UInt16(bytes[index]))] }

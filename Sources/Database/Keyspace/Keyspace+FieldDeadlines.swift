@@ -1,11 +1,11 @@
 import Base
 
-// The hashes that have fields with deadlines, in the order of their soonest one: a sorted set of keys, so that the order depends on
-// nothing but deadlines and keys. Entries in it have a flag, so that all others are spared the question.
+// The index of hashes with field TTLs, ordered by their earliest field expiry. It is a sorted set of keys, so the order depends
+// only on expiry times and names. Indexed keys carry a flag, so other keys need no lookup.
 extension Keyspace {
     private static let fieldLimits = CollectionLimits()
 
-    /// The soonest deadline of all fields, in milliseconds since 1970.
+    /// The earliest expiry time of any hash field, in milliseconds since 1970.
     var nextFieldDeadline: Int64? {
         guard let fieldDeadlines, fieldDeadlines.count > 0 else { return nil }
         return Int64(fieldDeadlines.entry(at: 0).score)
@@ -17,7 +17,7 @@ extension Keyspace {
         return fieldDeadlines.entry(at: 0).member.array
     }
 
-    /// Hands over the keys of the hashes that have a field whose deadline is at or before a time.
+    /// Calls `body` with the key of each hash that has a field expiring at or before `time`.
     func forEachHash(dueBy time: Int64, _ body: (ByteView) -> Void) {
         guard let fieldDeadlines else { return }
         var place = 0
@@ -29,7 +29,7 @@ extension Keyspace {
         }
     }
 
-    /// Follows the soonest deadline of a hash's fields, which may have been its first or its last one.
+    /// Adds, moves or removes a hash in the index after its field TTLs changed.
     func fieldDeadlinesChanged(_ entry: StoredKey) {
         check(entry.type == .hash, "only hashes have fields")
         let hash = unsafeDowncast(open(entry), to: HashValue.self)
@@ -46,14 +46,14 @@ extension Keyspace {
         order.put(entry.key, score: Double(soonest), old: old, seed: seed, limits: Keyspace.fieldLimits)
     }
 
-    /// Takes an entry that is about to go, or to get another value, out of the order.
+    /// Removes a hash from the index before it is deleted or overwritten.
     func forgetFieldDeadlines(_ entry: StoredKey) {
         check(entry.hasFieldDeadlines, "only a hash with deadlines is in their order")
         let removed = fieldDeadlines?.remove(entry.key, seed: seed) ?? false
         check(removed, "a hash with deadlines is in their order")
     }
 
-    /// Checks the order against the entries; for tests.
+    /// Checks the index against the keys; for tests.
     func checkFieldDeadlines() {
         var hashes = 0
         forEachSubtable { subtable in

@@ -1,8 +1,8 @@
 import Base
 
-// Walking in order of the hash. A position is the first 48 bits of a key's hash: small enough for clients that read cursors
-// as doubles, and independent of the table's layout, so that a cursor stays good while the table grows and shrinks and on
-// every node. Keys with equal positions are always returned together.
+// Scanning in hash order. A position is the first 48 bits of a key's hash: small enough for clients that read cursors as doubles,
+// and independent of the table's layout, so that a cursor stays valid on every node and while the table grows or shrinks. Keys
+// with equal positions are always returned together.
 extension Keyspace {
     /// Positions are below this.
     static let positionEnd: UInt64 = 1 << 48
@@ -11,12 +11,12 @@ extension Keyspace {
 
     /// Calls `body` with entries from position `cursor` on, in order of hash and key, until about `count` were seen.
     ///
-    /// - Returns: the cursor to go on with, or 0 at the end.
+    /// - Returns: the next cursor, or 0 at the end.
     package func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
         if cursor >= Keyspace.positionEnd { return 0 }
         var position = cursor
         var seen = 0
-        // As Redis: a sparse table ends a step too, after ten times as many places.
+        // As in Redis, a call also ends after visiting 10 * `count` buckets (here subtables) of a sparse table.
         var subtablesLeft = count.multipliedReportingOverflow(by: 10).overflow ? Int.max : count * 10
         while subtablesLeft > 0 {
             let place = directoryDepth == 0 ? 0 : Int(position >> UInt64(48 - directoryDepth))
@@ -30,7 +30,7 @@ extension Keyspace {
         return position
     }
 
-    /// Walks through one subtable; the next position when `seen` has reached the limit, nil at the subtable's end.
+    /// Scans one subtable. Returns the next position once `seen` reaches the limit, or nil at the subtable's end.
     private func scan(
         _ subtable: Subtable, from position: UInt64, limit: Int, _ seen: inout Int, _ body: (StoredKey) -> Void
     ) -> UInt64? {
@@ -57,8 +57,8 @@ extension Keyspace {
         return nil
     }
 
-    /// Entries with the same tag lie in the order in which they came: they are sorted before they are shown. Returns the hash of
-    /// the last one shown, or a smaller one than the position when none was.
+    /// Keys with the same tag are stored in insertion order, so they are sorted first. Returns the hash of the last key passed to
+    /// `body`, or a hash below `position` if there was none.
     @inline(never)
     private func scanTied(
         _ subtable: Subtable, _ slot: inout Int, _ tag: UInt64, _ position: UInt64, first: (UInt64, StoredKey), limit: Int,
@@ -82,15 +82,15 @@ extension Keyspace {
         return last
     }
 
-    /// One of the keys, chosen by `random`, that `isAlive` accepts; nil when there is none among many tries. Does not depend
-    /// on the layout. Nearly even: a random position, then one of the keys that follow it.
+    /// A random key that `isAlive` accepts; nil if there is none. The choice is independent of the layout and nearly uniform: a
+    /// random position, then one of the keys that follow it.
     package func randomEntry(_ random: inout RandomGenerator, isAlive: (StoredKey) -> Bool) -> StoredKey? {
         if count == 0 { return nil }
         for _ in 0..<100 {
             var cursor = random.next() >> 16
             var left = random.index(below: min(count, Keyspace.randomCandidates))
             var chosen: StoredKey?
-            // A second time around where the end comes first.
+            // Wrap around if the scan reaches the end first.
             for _ in 0..<2 where left >= 0 {
                 repeat {
                     cursor = scan(from: cursor, count: left + 1) { entry in

@@ -26,20 +26,20 @@ extension Keyspace {
         return entry
     }
 
-    /// Brings the account of a collection's memory up to date.
+    /// Updates the memory accounted for a collection.
     @inline(__always)
     func account(_ collection: CollectionValue, bytes: Int) {
         entryBytes += bytes - collection.accountedBytes
         collection.accountedBytes = bytes
     }
 
-    /// Takes the memory of an entry's collection off the account.
+    /// Subtracts a key's collection from the accounted memory.
     func forgetBytes(of entry: StoredKey) {
         entryBytes -= entry.collectionBytes
         if entry.barePage == nil { entry.collection.accountedBytes = 0 }
     }
 
-    /// Puts the memory of the collection of an entry that came from elsewhere on the account.
+    /// Adds the collection of a moved or loaded key to the accounted memory.
     func accountMoved(_ entry: StoredKey) {
         if let page = entry.barePage {
             entryBytes += allocatedBytes(page.capacity)
@@ -50,7 +50,7 @@ extension Keyspace {
 
     // MARK: splitting
 
-    /// Splits the subtable that `hash` leads to into two of one bit more.
+    /// Splits the subtable of `hash` into two, each with one more prefix bit.
     @inline(never)
     private func split(at hash: UInt64) {
         let old = locate(hash).subtable
@@ -75,8 +75,8 @@ extension Keyspace {
         old.pointer.deallocate()
     }
 
-    /// Puts an entry into the subtable of its hash. Hashes may lie so close together that half of a subtable does not fit into one either: where keys went in
-    /// the order of their hashes (by SCAN, or because they ran out together), all that are left are at one end.
+    /// Inserts a key into its subtable, splitting as often as needed. One split may not be enough: if keys were deleted in hash
+    /// order (by SCAN, or because they expired together), the remaining hashes are clustered at one end.
     private func place(_ entry: StoredKey, hash: UInt64) {
         while true {
             let location = locate(hash)
@@ -85,7 +85,7 @@ extension Keyspace {
         }
     }
 
-    /// The first place of the directory that leads to the subtable of `depth` bits with the prefix of `hash`.
+    /// The first directory index of the subtable whose prefix is the first `depth` bits of `hash`.
     private func firstPlace(of hash: UInt64, depth: Int) -> Int {
         depth == 0 ? 0 : Int(hash >> UInt64(64 - depth)) << (directoryDepth - depth)
     }
@@ -104,7 +104,7 @@ extension Keyspace {
 
     // MARK: merging
 
-    /// Joins the subtable that `hash` leads to with its other half when both are nearly empty.
+    /// Merges the subtable of `hash` with its sibling if both are nearly empty.
     @inline(__always)
     private func mergeIfSparse(_ hash: UInt64) {
         let subtable = locate(hash).subtable
@@ -124,7 +124,7 @@ extension Keyspace {
             for index in 0..<Subtable.slots {
                 guard let entry = part.entry(at: index) else { continue }
                 let moved = joined.insert(entry, tag: Subtable.tag(hashOf(entry.key), depth: depth - 1))
-                // Cannot be but for a hash that clusters; two sparse halves are as good as one subtable.
+                // This happens only if hashes cluster. Keeping two sparse subtables is harmless.
                 if !moved {
                     joined.pointer.deallocate()
                     return
@@ -153,7 +153,7 @@ extension Keyspace {
         directoryDepth -= 1
     }
 
-    /// Drops all keys; what they took is freed in steps.
+    /// Removes all keys; their memory is freed lazily.
     func removeAll() {
         if count == 0 { return }
         let dropped = DroppedTable(

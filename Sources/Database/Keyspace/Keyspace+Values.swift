@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// How the bytes of a string are kept; OBJECT ENCODING shows it.
+/// How a string is stored, as OBJECT ENCODING shows it.
 package enum StringForm: Sendable {
     /// As an integer when the bytes are the text of one, else as they are (SET, MSET, GETSET …).
     case encoded
@@ -11,7 +11,7 @@ package enum StringForm: Sendable {
     case raw
 }
 
-/// What becomes of a key's deadline when its value is replaced.
+/// What happens to a key's TTL when its value is replaced.
 package enum DeadlineChange: Sendable {
     case keep
     case none
@@ -19,17 +19,17 @@ package enum DeadlineChange: Sendable {
     case at(Int64)
 }
 
-/// Who changes a key, when: what the keyspace notes with every change.
+/// The metadata that the keyspace stores with every change of a key.
 package struct ChangeStamp {
-    /// The state machine's count of changes.
+    /// The state machine's change counter.
     package var version: UInt64
     /// From `KeyUsage.stamp`.
     package var usage: UInt32
 }
 
-// Changes of values. Every change of an entry is in this file.
+// Changes to keys. All code that modifies a `StoredKey` is in this file.
 extension Keyspace {
-    /// Sets a string, whatever was there. Returns the `creditBytes` of that.
+    /// Sets a string, replacing any value. Returns the old value's `creditBytes`.
     @discardableResult
     func setString(
         _ key: ByteView, _ value: ByteView, form: StringForm, deadline: DeadlineChange, stamp: ChangeStamp
@@ -67,8 +67,8 @@ extension Keyspace {
         return credit
     }
 
-    /// Sets a string of `byteCount` bytes in "raw" form without a deadline, whatever was there. `fill` writes all of its bytes; what was
-    /// there lives until it has, so it may read it.
+    /// Sets a "raw" string of `byteCount` bytes without a TTL, replacing any value. `fill` must write all bytes; it may still
+    /// read the old value.
     func setString(
         _ key: ByteView, byteCount: Int, stamp: ChangeStamp, _ fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
@@ -85,7 +85,7 @@ extension Keyspace {
         place(entry, location, slot, hash, deadline: nil, stamp, isOldHeld: isHeld)
     }
 
-    /// Sets a string to the text of an integer. Returns the `creditBytes` of what was there.
+    /// Sets an integer-encoded string. Returns the old value's `creditBytes`.
     @discardableResult
     func setInteger(_ key: ByteView, _ value: Int64, deadline: DeadlineChange, stamp: ChangeStamp) -> Int {
         let hash = hashOf(key)
@@ -108,7 +108,7 @@ extension Keyspace {
         return credit
     }
 
-    /// Sets a collection, whatever was there. The keyspace keeps a reference.
+    /// Sets a collection, replacing any value. The keyspace retains it.
     func setCollection(_ key: ByteView, _ value: CollectionValue, deadline: DeadlineChange, stamp: ChangeStamp) {
         check(value.count > 0 || value.staysEmpty, "an empty collection is not in the keyspace")
         let hash = hashOf(key)
@@ -129,8 +129,8 @@ extension Keyspace {
         if type == .hash { fieldDeadlinesChanged(entry) }
     }
 
-    /// As `mutableString(_:byteCount:stamp:)`, of an entry that holds a string; nil where it has no room for so many bytes, or
-    /// where a record is to have the entry as it is.
+    /// The in-place case of `mutableString(_:byteCount:stamp:)`. Nil if the capacity is too small, or if an open view needs the
+    /// allocation unchanged.
     @inline(__always)
     func mutableString(_ entry: StoredKey, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer? {
         check(entry.isString, "only a string's bytes are written to")
@@ -149,9 +149,9 @@ extension Keyspace {
         return UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount)
     }
 
-    /// Makes the string at `key` `byteCount` bytes long, in "raw" form, and returns its bytes to be written to; new bytes
-    /// are zero. Room grows by a part of the length, so that a string built by appending costs linear time. The pointer is
-    /// valid until the next change. The key must hold a string or be absent.
+    /// Resizes the string at `key` to `byteCount` bytes, makes it "raw", and returns its bytes for writing. New bytes are zero.
+    /// Capacity grows geometrically, so repeated appends take linear time. The pointer is valid until the next change. The key
+    /// must hold a string or not exist.
     func mutableString(_ key: ByteView, byteCount: Int, stamp: ChangeStamp) -> UnsafeMutableRawBufferPointer {
         let hash = hashOf(key)
         let location = locate(hash)
@@ -163,7 +163,7 @@ extension Keyspace {
         let isHeld = preserve(old)
         let deadline = old?.deadline
         let fixed = key.count + StoredKey.headerBytes + (deadline != nil ? StoredKey.deadlineBytes : 0)
-        // A string that grew once will grow again; one that is new gets what it asks for.
+        // A string that grew once will probably grow again. A new one gets no spare capacity.
         let slack = old == nil ? 0 : min(byteCount, max(1 << 20, byteCount / 4))
         let capacity = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
         let entry = StoredKey.allocate(
@@ -186,7 +186,7 @@ extension Keyspace {
         return UnsafeMutableRawBufferPointer(start: entry.bytesStart, count: byteCount)
     }
 
-    /// Sets or drops the deadline of a key that is there. Returns its entry, which may have moved.
+    /// Sets or removes a key's expiry time. Returns the key, which may have been reallocated; nil if it does not exist.
     @discardableResult
     func setDeadline(_ key: ByteView, _ deadline: Int64?, stamp: ChangeStamp) -> StoredKey? {
         let hash = hashOf(key)
@@ -213,7 +213,7 @@ extension Keyspace {
         return entry
     }
 
-    /// Removes a key. False when it is not there.
+    /// Removes a key. Returns false if it does not exist.
     @discardableResult
     func remove(_ key: ByteView) -> Bool {
         let hash = hashOf(key)
@@ -227,8 +227,8 @@ extension Keyspace {
         return true
     }
 
-    /// Moves the entry of `key` with value and deadline to another name or another keyspace, whose old value it replaces.
-    /// The key must be there; source and destination must differ.
+    /// Moves a key with its value and TTL to another name or keyspace, replacing any value there. The key must exist, and source
+    /// and destination must differ.
     func move(_ key: ByteView, to destination: ByteView, in other: Keyspace, stamp: ChangeStamp) {
         check(other !== self || !key.equals(destination), "a key is not moved to itself")
         let hash = hashOf(key)
@@ -249,7 +249,7 @@ extension Keyspace {
         stampEntry(moved, stamp)
     }
 
-    /// Notes a change of a collection that changed itself in place, which was announced.
+    /// Notes that an announced collection was changed in place.
     @inline(__always)
     func changed<Value: CollectionValue>(_ entry: StoredKey, _ collection: Value, stamp: ChangeStamp) {
         if entry.version <= recordedVersion { records.changed(entry, in: self) }
@@ -259,11 +259,11 @@ extension Keyspace {
         stampEntry(entry, stamp)
     }
 
-    /// The collection of an entry that holds one, to be read or changed until the command's end.
+    /// Opens a key's collection for reading or changing until the end of the command.
     @inline(__always)
     func open(_ entry: StoredKey) -> CollectionValue { openUncounted(entry).takeUnretainedValue() }
 
-    /// As `open(_:)`, without a reference for the caller: it lives as long as the entry does, and to the command's end.
+    /// Like `open(_:)`, but unretained. The value lives as long as the key, and at least until the end of the command.
     @inline(__always)
     func openUncounted(_ entry: StoredKey) -> Unmanaged<CollectionValue> {
         check(!entry.isString, "only a value that is not a string is a collection")
@@ -271,8 +271,7 @@ extension Keyspace {
         return Unmanaged<CollectionValue>.fromOpaque(entry.collectionField)
     }
 
-    /// Notes a change of what belongs to a value without being its content, the groups of a stream: nobody who watches the
-    /// key is told.
+    /// Notes a change to a stream's consumer groups. They are not part of the key's content, so WATCH is not triggered.
     func changedAside(_ entry: StoredKey, _ value: CollectionValue, stamp: ChangeStamp) {
         check(entry.type == .stream, "only streams have something aside of their content")
         if entry.version <= recordedVersion { records.changed(entry, in: self) }
@@ -281,17 +280,16 @@ extension Keyspace {
         account(stream, bytes: stream.memoryBytes)
     }
 
-    // MARK: what open records need
+    // MARK: copy-on-write for open views
 
-    /// Says that a collection may be changed in place until the command's end: an open record that still needs it remembers it as it
-    /// is.
+    /// Declares that a collection may change in place during this command. An open view that still needs it keeps a copy.
     @inline(__always)
     func announce(_ entry: StoredKey, _ value: CollectionValue) {
         if entry.version <= recordedVersion { records.announce(entry, value, in: self) }
     }
 
-    /// Lets open records have what they still need of an entry that is about to be changed, replaced or removed. True where
-    /// they have taken over the allocation: then it is neither changed in place nor freed, but replaced.
+    /// Gives open views the old value of a key that is about to be changed, replaced or removed. Returns true if they took its
+    /// allocation; the caller must then replace the allocation, and neither change nor free it.
     @inline(__always)
     @discardableResult
     private func preserve(_ entry: StoredKey?) -> Bool {
@@ -299,7 +297,7 @@ extension Keyspace {
         return records.preserve(entry, in: self)
     }
 
-    // MARK: parts
+    // MARK: helpers
 
     private func resolve(_ change: DeadlineChange, _ old: StoredKey?) -> Int64? {
         switch change {
@@ -309,7 +307,7 @@ extension Keyspace {
         }
     }
 
-    /// Gives an entry that has room for it another deadline.
+    /// Changes the expiry time of a key that already has one.
     @inline(__always)
     private func changeDeadline(_ entry: StoredKey, _ deadline: Int64?) {
         guard let deadline, deadline != entry.deadlineField else { return }
@@ -329,7 +327,7 @@ extension Keyspace {
         if stamp.usage < KeyUsage.frequencyMark { entry.usage = stamp.usage } else { usage.countWrite(entry, stamp) }
     }
 
-    /// Puts a new entry in the place of the one in `slot`, which is freed where no record holds it, or adds it when `slot` is negative.
+    /// Stores a new entry in `slot` and frees the old one, unless a view holds it. A negative `slot` adds a new key.
     private func place(
         _ entry: StoredKey, _ location: Location, _ slot: Int, _ hash: UInt64, deadline: Int64?, _ stamp: ChangeStamp,
         isOldHeld: Bool
@@ -355,14 +353,14 @@ extension Keyspace {
         if deadline != nil { heap.insert(entry, hash: hash) }
     }
 
-    /// A copy of an entry's allocation with or without room for a deadline, which takes over the collection's reference.
+    /// Copies an entry with or without the expiry fields. The copy takes over the collection's reference.
     private func reshaped(_ old: StoredKey, hasDeadline: Bool) -> StoredKey {
         var flags = old.flags
         if hasDeadline { flags.insert(.hasDeadline) } else { flags.remove(.hasDeadline) }
         return rebuilt(old, key: old.key, flags: flags)
     }
 
-    /// A copy of an entry's allocation under another key, which takes over the collection's reference.
+    /// Copies an entry under a new name. The copy takes over the collection's reference.
     private func renamed(_ old: StoredKey, to key: ByteView) -> StoredKey {
         let entry = rebuilt(old, key: key, flags: old.flags)
         if old.hasDeadline { entry.deadlineField = old.deadlineField }

@@ -1,13 +1,13 @@
 import Base
 
-/// Brings what a few commands are about to look up into the processor's cache, all at once.
+/// Prefetches the keys of the next few commands into the CPU cache.
 ///
-/// A lookup in a large table waits for memory twice: for the slot, and for the entry behind it. Commands of a batch come one
-/// after the other, so these waits add up: they were a third of a node's time under a pipelined load of random keys. Loads
-/// that do not depend on each other overlap; so the slots of a window of commands are touched first, then their entries, and then the
-/// commands are executed. Nothing is decided here: without it everything is the same, but slower.
+/// A lookup in a large table has two cache misses: one for the slot and one for the entry. Commands run one after another, so the
+/// misses add up; they took a third of a node's time under a pipelined load of random keys. Independent loads overlap, so the
+/// warmer first touches the slots for a window of commands, then their entries, and only then do the commands execute. It affects
+/// speed only.
 struct KeyWarmer {
-    /// Commands looked ahead at.
+    /// The number of commands prefetched together.
     static let window = 16
 
     /// The slots where the searches begin, and their tags.
@@ -16,10 +16,10 @@ struct KeyWarmer {
     /// The entries found in the window.
     private var entries: InlineArray<16, UInt> = .init(repeating: 0)
     private var count = 0
-    /// What was loaded, so that loading it is not for nothing in the compiler's eyes.
+    /// Accumulates the loaded bytes, so that the compiler can't optimize the loads away.
     private(set) var sum: UInt64 = 0
 
-    /// Notes a key; nothing is waited for yet.
+    /// Adds a key to the window, without loading its slot yet.
     @inline(__always)
     mutating func note(_ key: ByteView, in keyspace: Keyspace) {
         check(count < KeyWarmer.window, "a window has its size")
@@ -29,12 +29,12 @@ struct KeyWarmer {
         count += 1
     }
 
-    /// Touches the slots of the noted keys, then the entries behind them.
+    /// Touches the slots of the noted keys, then their entries.
     @inline(__always)
     mutating func warm() {
         for index in 0..<count { sum &+= Subtable.slot(at: slots[index]) }
         for index in 0..<count {
-            // The first slot is the right one as a rule, or one of the next; further ones are left to the command.
+            // The key is usually in its home slot or close to it. Longer probes are left to the command.
             var address = slots[index]
             entries[index] = 0
             for _ in 0..<KeyWarmer.slotsMax {
@@ -48,7 +48,7 @@ struct KeyWarmer {
                 address += 8
             }
         }
-        // Then the rest of a small entry: a command that waits for it would wait at its end, when references are counted.
+        // Then touch the rest of each small entry. Otherwise the command would stall on it at its next reference count update.
         for index in 0..<count {
             guard let pointer = UnsafeMutableRawPointer(bitPattern: entries[index]) else { continue }
             let last = min(StoredKey(pointer: pointer).byteCount, KeyWarmer.bytesMax) - 1
@@ -62,9 +62,9 @@ struct KeyWarmer {
         count = 0
     }
 
-    /// Fewer than a subtable has behind its last home.
+    /// The maximum probe length; less than the spare slots at the end of a subtable.
     private static let slotsMax = 24
     private static let lineBytes = 64
-    /// So much of an entry is touched.
+    /// The maximum bytes of an entry to touch.
     private static let bytesMax = 256
 }

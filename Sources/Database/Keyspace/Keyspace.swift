@@ -1,43 +1,43 @@
 import Base
 
-/// One of the numbered databases: keys, values and deadlines.
+/// One of the numbered databases: keys, values and expiry times.
 ///
-/// Extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, of references to subtables. A full
-/// subtable splits alone; the directory doubles by copying references. So the table grows and shrinks by steps, and
-/// no step touches more than one subtable's entries.
+/// Extendible hashing (Fagin et al., 1979): a directory, indexed by the first bits of a key's hash, of references to subtables. A
+/// full subtable splits alone; the directory doubles by copying references. So the table grows and shrinks by steps, and no step
+/// touches more than one subtable's entries.
 ///
 /// Everything that commands can observe depends on the content and the seed alone, never on the layout: nodes with different
 /// histories (one of them restored from a state file) give the same answers.
 ///
-/// The keyspace knows no clock: whether a key is expired is the caller's question (`Execution`).
+/// The keyspace has no clock: the caller (`Execution`) decides whether a key has expired.
 package final class Keyspace {
     /// The hash's seed; part of the replicated state, the same for all databases of a group.
     package let seed: UInt64
-    /// Keys, those that are expired but not yet removed included.
+    /// The number of keys, including expired ones that are not yet removed.
     package internal(set) var count = 0
-    /// Bytes of entries and collections as the allocator counts them, tables apart.
+    /// The allocated size of all keys and collections, excluding the hash table.
     var entryBytes = 0
-    /// Deadlines, soonest first.
+    /// The keys with a TTL, earliest expiry first.
     var heap = ExpiryHeap()
-    /// Hashes that have fields with deadlines, by their soonest one; nil until there is the first.
+    /// The hashes with field TTLs, by earliest field expiry; nil until there is one.
     var fieldDeadlines: SortedSetValue?
     /// `1 << directoryDepth` words: a subtable's address, its depth in the upper 16 bits.
     var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.
     var directoryDepth = 0
-    /// Subtables of each depth.
+    /// The number of subtables of each depth.
     var subtablesOfDepth = [Int](repeating: 0, count: 49)
-    /// Where what is dropped goes to be freed in steps.
+    /// The lazy-free queue.
     let graveyard: Graveyard
-    /// Which small collections the command at work has opened.
+    /// The small collections that the running command has opened.
     let open: OpenValues
-    /// The records of the group's state that are open.
+    /// The open point-in-time views of the state.
     let records: OpenRecords
     /// Counts writes under an LFU policy.
     let usage: KeyUsage
-    /// Its number among the keyspaces of the group, which stays when databases are swapped.
+    /// Identifies this keyspace. Unlike its database number, it is not changed by SWAPDB.
     let identity: Int
-    /// An entry with this version or an older one may still be needed by an open record; 0 where none is open.
+    /// An open view may still need keys with this version or older; 0 if no view is open.
     var recordedVersion: UInt64 = 0
 
     /// Deepest directory that is allowed: 2^40 subtables are more than any memory holds.
@@ -75,7 +75,7 @@ package final class Keyspace {
         return Subtable(pointer: pointer)
     }
 
-    /// Where a hash leads: the subtable and the tag in it.
+    /// A hash's subtable and its tag there.
     struct Location {
         var subtable: Subtable
         var tag: UInt64
@@ -100,17 +100,17 @@ package final class Keyspace {
         return slot < 0 ? nil : location.subtable.entry(at: slot)
     }
 
-    /// Keys with a deadline.
+    /// The number of keys with a TTL.
     package var expiringCount: Int { heap.count }
 
-    /// The soonest deadline of all keys and fields, in milliseconds since 1970.
+    /// The earliest expiry time of any key or hash field, in milliseconds since 1970.
     package var nextDeadline: Int64? {
         let key = heap.first?.deadline
         guard let field = nextFieldDeadline else { return key }
         return key.map { min($0, field) } ?? field
     }
 
-    /// Average time to live in milliseconds at `now`, of the keys that have a deadline.
+    /// The average TTL at `now`, in milliseconds, of the keys that have one.
     package func averageTTL(nowMilliseconds now: Int64) -> Int64 {
         if heap.count == 0 { return 0 }
         return max(0, (heap.deadlineSum &- now &* Int64(heap.count)) / Int64(heap.count))
@@ -121,7 +121,7 @@ package final class Keyspace {
         entryBytes + tableBytes + heap.memoryBytes + (fieldDeadlines?.memoryBytes ?? 0)
     }
 
-    /// Bytes of the table alone.
+    /// The size of the hash table, without keys and values.
     package var tableBytes: Int {
         var subtables = 0
         for count in subtablesOfDepth { subtables += count }

@@ -1,17 +1,17 @@
 import Base
 
-/// Small collections between at rest and in use.
+/// Wraps small collections in objects while a command uses them.
 ///
-/// At rest a small collection is its page alone, which stands in the entry: one allocation beside the entry's, as memory counts where
-/// there are a million of them. A command that looks at it needs a `CollectionValue`: the page is put into one (`open`), which takes
-/// the page's place in the entry, and at the command's end (`close`) the page goes back, or the value stays an object because it has
-/// grown out of its small form. The object is kept for the next one of its type.
+/// To save memory with millions of keys, a small collection is normally stored as a *bare page*: the entry points directly to one
+/// allocation, with no object. A command needs a `CollectionValue`, so `open` wraps the page in one and stores that in the entry.
+/// At the end of the command, `close` unwraps the page again, unless the value has outgrown its compact encoding. The wrapper is
+/// reused for the next value of its type.
 ///
-/// All keyspaces of a group share one. Between two commands nothing is open.
+/// All keyspaces share one instance. Nothing is open between commands.
 final class OpenValues {
     /// An open value and the keyspace that accounts for its memory.
     private struct Open {
-        /// The list's reference; the entry has none of its own meanwhile.
+        /// A retained reference. While the value is open, the entry's reference is not retained.
         var value: Unmanaged<CollectionValue>
         var keyspace: Unmanaged<Keyspace>
     }
@@ -19,7 +19,7 @@ final class OpenValues {
     /// The value that was opened first, and the others: most commands open one.
     private var first: Open?
     private var others: [Open] = []
-    /// An object of each type without a page, where there is one. This has a reference to it.
+    /// One retained spare wrapper for each type, if available.
     private var idle: InlineArray<6, Unmanaged<CollectionValue>?> = .init(repeating: nil)
 
     deinit {
@@ -39,7 +39,7 @@ final class OpenValues {
         }
     }
 
-    /// Puts an object around the page of an entry at rest, in the entry too.
+    /// Wraps a bare page in an object and stores the object in the entry.
     func open(_ page: Page, of entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
         let type = entry.type
         let place = Int(type.rawValue)
@@ -53,13 +53,13 @@ final class OpenValues {
         return reference
     }
 
-    /// Notes a value that an entry has just got, and puts it into the entry.
+    /// Stores a new value in an entry and marks it as open.
     @inline(__always)
     func add(_ value: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         note(Unmanaged.passRetained(value), of: entry, in: keyspace)
     }
 
-    /// Puts a value on the list, whose reference it is, and into the entry.
+    /// Adds a value to the open list, which takes over the reference, and stores it in the entry.
     @inline(__always)
     private func note(_ reference: Unmanaged<CollectionValue>, of entry: StoredKey, in keyspace: Keyspace) {
         reference._withUnsafeGuaranteedRef { value in
@@ -72,7 +72,7 @@ final class OpenValues {
         if first == nil { first = open } else { others.append(open) }
     }
 
-    /// Ends a command: what is small goes back to rest.
+    /// Ends a command: small collections become bare pages again.
     @inline(__always)
     func close() { if first != nil { closeAll() } }
 
@@ -85,12 +85,12 @@ final class OpenValues {
 
     @inline(__always)
     private func close(_ open: Open) {
-        // The list's reference is taken over here: it goes to the entry, to `idle`, or away.
+        // Take over the list's reference. It passes to the entry or to `idle`, or is released.
         var last: CollectionValue? = open.value.takeRetainedValue()
         let (entry, isAtRest) = open.value._withUnsafeGuaranteedRef { value in
             value.isOpen = false
             guard let entry = value.entry else { return (nil as StoredKey?, false) }
-            // Large, or something beside its page: it stays an object, and the list's reference becomes the entry's.
+            // The value is more than one page, so it stays an object and the entry gets the reference.
             if !value.isBarePage || entry.hasFieldDeadlines { return (entry, false) }
             let page = value.giveUpPage()
             let bytes = allocatedBytes(page.capacity)
@@ -105,7 +105,7 @@ final class OpenValues {
             if let last { _ = Unmanaged.passRetained(last) }
             return
         }
-        // Whoever still holds the object has an empty one; it is not used again.
+        // Reuse the wrapper only if nothing else refers to it.
         let place = Int(entry.type.rawValue)
         if isKnownUniquelyReferenced(&last), idle[place] == nil, let last { idle[place] = Unmanaged.passRetained(last) }
     }

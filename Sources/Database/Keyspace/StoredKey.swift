@@ -2,15 +2,16 @@ import Base
 
 /// One key with its value: a reference to a single allocation that the keyspace owns.
 ///
-///     offset  0  UInt32  bits 0-3 type, 4-7 flags, 8-31 usage (`KeyUsage`, this node's own)
+///     offset  0  UInt32  bits 0-3 type, 4-7 flags, 8-31 usage (`KeyUsage`, not replicated)
 ///             4  UInt32  bytes of the key
-///             8  UInt64  version: the state machine's count of changes when this key last changed (WATCH)
-///            16  string: UInt32 length, UInt32 capacity; integer string: Int64; collection: a retained reference, or its page + 1
-///            24  only with `hasDeadline`: Int64 deadline in ms since 1970, UInt64 place in the keyspace's expiry heap
+///             8  UInt64  version: the state machine's change counter when this key last changed (WATCH)
+///            16  string: UInt32 length, UInt32 capacity; integer string: Int64; collection: a retained reference,
+///                or its page + 1
+///            24  only with `hasDeadline`: Int64 expiry time in ms since 1970, UInt64 position in the keyspace's expiry heap
 ///                the key's bytes, then the capacity for the string's bytes
 ///
-/// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes
-/// entries, so that there is one place where open records are told of it first (`OpenRecords`).
+/// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes entries, so
+/// that one place can first give open views the old value (`OpenRecords`).
 @usableFromInline package struct StoredKey {
     /// The allocation.
     @usableFromInline let pointer: UnsafeMutableRawPointer
@@ -20,17 +21,17 @@ import Base
     /// Longest string that OBJECT ENCODING calls "embstr".
     package static let embeddedBytesMax = 44
 
-    /// What an entry's flag bits say.
+    /// An entry's flag bits.
     @usableFromInline package struct Flags: OptionSet, Sendable {
         @usableFromInline package let rawValue: UInt8
         @inlinable package init(rawValue: UInt8) { self.rawValue = rawValue }
-        /// The entry has the deadline's 16 bytes.
+        /// The key has a TTL, and the entry has the 16 bytes for it.
         @inlinable static var hasDeadline: Flags { Flags(rawValue: 1) }
         /// A string that is the decimal text of the Int64 at offset 16.
         static let integer = Flags(rawValue: 2)
         /// A string that OBJECT ENCODING calls "raw" however short it is.
         package static let raw = Flags(rawValue: 4)
-        /// A hash with deadlines on fields, which the keyspace has in their order.
+        /// A hash with field TTLs, which is in `Keyspace.fieldDeadlines`.
         @inlinable static var fieldDeadlines: Flags { Flags(rawValue: 8) }
     }
 
@@ -47,7 +48,7 @@ import Base
         return type
     }
 
-    /// Whether the value is a string, without the cost of naming the other types.
+    /// Whether the value is a string; cheaper than `type`.
     @inlinable @inline(__always)
     package var isString: Bool { word & 0xF == 0 }
 
@@ -76,7 +77,7 @@ import Base
     @inline(__always)
     var hasFieldDeadlines: Bool { flags.contains(.fieldDeadlines) }
 
-    /// Whether the key, or anything in it, has a deadline.
+    /// Whether the key or one of its hash fields has a TTL.
     @inlinable @inline(__always)
     var mayExpire: Bool { !flags.isDisjoint(with: [.hasDeadline, .fieldDeadlines]) }
 
@@ -87,7 +88,7 @@ import Base
     @inlinable @inline(__always)
     package var key: ByteView { ByteView(start: UnsafeRawPointer(pointer) + keyOffset, count: keyCount) }
 
-    /// The count of changes at which this key last changed.
+    /// The value of the change counter when this key last changed.
     package var version: UInt64 {
         get { pointer.load(fromByteOffset: 8, as: UInt64.self) }
         nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: 8, as: UInt64.self) }
@@ -99,7 +100,7 @@ import Base
         hasDeadline ? pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self) : nil
     }
 
-    /// The deadline's field, of an entry that has one.
+    /// The expiry time. The key must have one.
     var deadlineField: Int64 {
         get {
             check(hasDeadline, "only an entry with a deadline has the field")
@@ -111,7 +112,7 @@ import Base
         }
     }
 
-    /// The entry's place in the expiry heap, of an entry that has a deadline.
+    /// The key's position in the expiry heap. The key must have a TTL.
     var heapIndex: Int {
         get { pointer.load(fromByteOffset: StoredKey.headerBytes + 8, as: Int.self) }
         nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: StoredKey.headerBytes + 8, as: Int.self) }
@@ -159,14 +160,14 @@ import Base
 
     // MARK: collections
 
-    /// The word of a collection: a retained `CollectionValue`; or, with the lowest bit set, the page that is all of the value.
+    /// A retained `CollectionValue` or, if the lowest bit is set, a bare page.
     @inline(__always)
     private var collectionWord: UInt {
         get { pointer.load(fromByteOffset: 16, as: UInt.self) }
         nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: 16, as: UInt.self) }
     }
 
-    /// The page of a small collection at rest (see `OpenValues`); nil where there is an object.
+    /// The page of a small collection that is stored without an object (`OpenValues`); otherwise nil.
     @inline(__always)
     var barePage: Page? {
         let word = collectionWord
@@ -174,7 +175,7 @@ import Base
         return UnsafeMutableRawPointer(bitPattern: word & ~1).map { Page(start: $0) }
     }
 
-    /// Puts a page in the place of the object that had it.
+    /// Stores a bare page instead of its wrapper object.
     @inline(__always)
     func setBarePage(_ page: Page) { collectionWord = UInt(bitPattern: page.start) | 1 }
 
@@ -184,14 +185,13 @@ import Base
         nonmutating set { pointer.storeBytes(of: newValue, toByteOffset: 16, as: UnsafeMutableRawPointer.self) }
     }
 
-    /// Whether the value is this collection, open or at rest as an object.
+    /// Whether the entry refers to this collection object.
     @inline(__always)
     func isOf(_ collection: CollectionValue) -> Bool {
         !isString && collectionWord == UInt(bitPattern: Unmanaged.passUnretained(collection).toOpaque())
     }
 
-    /// The collection of an entry that holds one, to be read: of a small one at rest it is a copy, which shares the page. Who
-    /// changes a collection opens it (`Keyspace.open`).
+    /// The collection, for reading only: for a bare page this is a copy that shares the page. To change it, use `Keyspace.open`.
     package var collection: CollectionValue {
         check(word & 0xF != 0, "only a value that is not a string is a collection")
         guard let page = barePage else { return Unmanaged<CollectionValue>.fromOpaque(collectionField).takeUnretainedValue() }
@@ -201,7 +201,7 @@ import Base
         return value
     }
 
-    /// Number of elements of an entry that holds a collection, which need not be opened for it.
+    /// The number of elements of the collection, without opening it.
     package var elementCount: Int {
         check(!isString, "only a collection has elements")
         guard let page = barePage else {
@@ -217,7 +217,7 @@ import Base
         return Unmanaged<CollectionValue>.fromOpaque(collectionField).takeUnretainedValue().accountedBytes
     }
 
-    // MARK: what is asked of every value
+    // MARK: all types
 
     /// What OBJECT ENCODING answers.
     package var encodingName: StaticString {
@@ -226,7 +226,7 @@ import Base
         return flags.contains(.raw) || lengthField > StoredKey.embeddedBytesMax ? "raw" : "embstr"
     }
 
-    /// Bytes of the allocation as asked for.
+    /// The requested size of the allocation.
     package var byteCount: Int {
         let fixed = keyOffset + keyCount
         return isString && !flags.contains(.integer) ? fixed + capacityField : fixed
@@ -253,8 +253,8 @@ import Base
         return entry
     }
 
-    /// What the allocator really takes for `count` bytes (a word of its own, steps of 16): for the account of memory, and to
-    /// use all of it.
+    /// The memory that the allocator really uses for `count` bytes: one word of overhead, in steps of 16. Used for accounting and
+    /// to fill allocations completely.
     @inline(__always)
     package static func allocatedBytes(_ count: Int) -> Int { max(32, (count + 8 + 15) & ~15) }
 

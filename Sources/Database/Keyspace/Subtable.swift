@@ -1,19 +1,19 @@
 import Base
 
-/// A piece of a keyspace's table: the entries whose hashes begin with the same `depth` bits.
+/// One segment of a keyspace's hash table: the entries whose hashes begin with the same `depth` bits.
 ///
-/// A reference to one raw allocation: a header, then slots of 8 bytes. A slot is 0 or an entry's address (48 bits) under a
-/// tag: the 16 bits of the hash behind the subtable's prefix. The tag's top bits are the slot's home, and slots are
-/// filled by linear probing in order of tag, never past the end. So the slots are sorted, a search for an absent key stops early,
-/// a removal closes its gap without looking at entries, and SCAN walks in order of the hash.
+/// A reference to one raw allocation: a header, then slots of 8 bytes. A slot is 0 or an entry's address (48 bits) plus a tag:
+/// the 16 bits of the hash after the subtable's prefix. The tag's top bits select the home slot, and slots are filled by linear
+/// probing in order of tag, never past the end. So the slots are sorted, a search for an absent key stops early, a removal closes
+/// its gap without looking at entries, and SCAN walks in order of the hash.
 ///
 /// Raw memory instead of a class: one dependent memory access less on every lookup. All writes of slots are in this file.
 struct Subtable {
-    /// 512 in which a search may begin, plus the room behind the last one.
+    /// 512 home slots, plus overflow slots at the end.
     static let slots = 576
     /// More entries than this split the subtable.
     static let entriesMax = 410
-    /// Two halves with no more entries than this together become one.
+    /// Two siblings with at most this many entries together are merged.
     static let mergedEntriesMax = 160
     static let headerBytes = 16
     static let byteCount = headerBytes + slots * 8
@@ -85,11 +85,11 @@ struct Subtable {
         return base[index] >> 48
     }
 
-    /// The address of the slot where a tag's search begins. Behind it there are always some more (see `slots`).
+    /// The address of a tag's home slot. Overflow slots always follow it (see `slots`).
     @inline(__always)
     func slotAddress(of tag: UInt64) -> UInt { UInt(bitPattern: base + Subtable.home(tag)) }
 
-    /// What stands in the slot at an address from `slotAddress(of:)`, or up to three slots behind it.
+    /// The content of the slot at `slotAddress(of:)`, or of one shortly after it.
     @inline(__always)
     static func slot(at address: UInt) -> UInt64 {
         guard let pointer = UnsafePointer<UInt64>(bitPattern: address) else { return 0 }
@@ -113,8 +113,7 @@ struct Subtable {
         return -1
     }
 
-    /// Adds an entry that is not there yet, behind those with the same tag. False when the end is reached: the subtable must
-    /// be split first.
+    /// Adds a new entry after those with the same tag. Returns false if probing reaches the end; the subtable must then be split.
     func insert(_ entry: StoredKey, tag: UInt64) -> Bool {
         let address = UInt64(UInt(bitPattern: entry.pointer))
         check(address >> 48 == 0 && tag < 1 << 16, "an address has 48 bits, a tag 16")
@@ -132,7 +131,7 @@ struct Subtable {
         return true
     }
 
-    /// Puts another allocation in the place of the entry in slot `index` (the same key).
+    /// Replaces the entry in slot `index` with another allocation for the same key.
     @inline(__always)
     func replace(at index: Int, with entry: StoredKey) {
         check(index >= 0 && index < Subtable.slots && base[index] != 0, "only a filled slot is replaced")

@@ -22,8 +22,8 @@ import Base
     }
 }
 
-/// 128 bits that stand for a piece of replicated state. Two states with equal digests are the same but for an accident of
-/// 1 in 2^128. Sums of digests do not depend on the order in which they are added.
+/// A 128-bit hash of some replicated state. Different states have equal digests with a probability of about 2^-128. Sums of
+/// digests don't depend on the order of addition.
 package struct Digest: Equatable, Sendable {
     package var high: UInt64
     package var low: UInt64
@@ -33,10 +33,10 @@ package struct Digest: Equatable, Sendable {
         self.low = low
     }
 
-    /// Longer byte strings are digested piece by piece, so that it can be done in steps.
+    /// Longer byte strings are hashed in chunks of this size, so that it can be done incrementally.
     static let pieceBytes = 1 << 16
 
-    /// The digest of some bytes under a seed: of more than `pieceBytes` that of the digests of their pieces.
+    /// The seeded digest of some bytes. Above `pieceBytes`, it combines the digests of the chunks.
     package init(_ view: ByteView, seed: UInt64) {
         if view.count <= Digest.pieceBytes {
             self.init(
@@ -52,19 +52,19 @@ package struct Digest: Equatable, Sendable {
         }
     }
 
-    /// Adds a part whose place among the others does not matter.
+    /// Adds a part, independently of order.
     package mutating func add(_ part: Digest) {
         high &+= part.high
         low &+= part.low
     }
 
-    /// Mixes in a part whose place matters.
+    /// Mixes in a value; order matters.
     package mutating func append(_ value: UInt64) {
         high = fold(high ^ value ^ 0x9E37_79B9_7F4A_7C15, 0xD6E8_FEB8_6659_FD93 ^ low)
         low = fold(low &+ value, 0xA5A5_5A5A_C3C3_3C3D) ^ (value &* 0xFF51_AFD7_ED55_8CCD) &+ high
     }
 
-    /// Mixes in the digest of a part whose place matters.
+    /// Mixes in a digest; order matters.
     package mutating func append(_ part: Digest) {
         append(part.high)
         append(part.low)

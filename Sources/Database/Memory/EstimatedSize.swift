@@ -3,14 +3,14 @@ import Base
 // Sizes for the `MemoryBudget`. They depend on content alone, unlike `memoryBytes`, and so are the same on every replica.
 
 extension PackedElement {
-    /// About what the element takes in a list, set or hash.
+    /// The estimated size of the element in a list, set or hash.
     @inline(__always) package var estimatedBytes: Int { (isInteger ? 8 : bytes.count) + 8 }
     /// A sorted set keeps each member twice, with its score.
     @inline(__always) package var estimatedBytesInSortedSet: Int { 2 * (estimatedBytes + 8) }
 }
 
 extension SetContent {
-    /// About what a copy takes. Walks all members.
+    /// The estimated size of a copy. Visits all members.
     package var estimatedBytes: Int {
         var bytes: Int = 0
         forEach { member in
@@ -22,7 +22,7 @@ extension SetContent {
 }
 
 extension CollectionValue {
-    /// About what a copy takes. Walks all elements.
+    /// The estimated size of a copy. Visits all elements.
     package var estimatedBytes: Int {
         var bytes: Int = 0
         switch self {
@@ -48,7 +48,7 @@ extension CollectionValue {
 }
 
 extension StoredKey {
-    /// About what a copy of the value takes.
+    /// The estimated size of a copy of the value.
     package var estimatedBytes: Int { isString ? stringCount : collection.estimatedBytes }
 
     /// What the budget gets back when the key is overwritten or deleted: for a string, what SET or INCR was charged. A collection

@@ -1,7 +1,7 @@
 import Base
 
-/// A key in `Notice.evict`. The hash finds it, and the version proves that it is the same key and was not written since it was chosen.
-/// So a notice has the same size however long the keys are.
+/// A key in `Notice.evict`. The hash finds it, and the version proves that it is the same key and was not written since it was
+/// chosen. So the command has the same size however long the keys are.
 package struct EvictedKey: Equatable {
     package static let byteCount: Int = 17
 
@@ -25,7 +25,7 @@ package struct EvictionPool {
     private static let candidatesMax: Int = 16
     private static let samplesMax: Int = 64
 
-    /// The best one last.
+    /// Sorted with the best candidate last.
     private var candidates: [(key: EvictedKey, score: Int)] = []
 
     package init() {}
@@ -65,7 +65,7 @@ package struct EvictionPool {
         let policy: EvictionPolicy = execution.memory.policy
         let isRandom: Bool = policy == .allKeysRandom || policy == .volatileRandom
         let samples: Int = isRandom ? 1 : min(max(1, execution.memory.samples), EvictionPool.samplesMax)
-        // Chosen keys stay in the table until the notice is applied. The set is never iterated, so its order does not matter.
+        // Chosen keys stay in the table until `Notice.evict` is applied. The set is never iterated, so its order does not matter.
         var chosen: Set<UInt64> = []
         var freed: Int = 0
         for _ in 0..<min(countMax, total / 4 + 2) where freed < bytes {

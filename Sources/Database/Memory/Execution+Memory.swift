@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// Where commands meet the `MemoryBudget`. Everything here depends on replicated state alone.
+/// Checks commands against the `MemoryBudget` and charges them. Everything here depends only on replicated state.
 extension Execution {
     /// Growth up to this size is allowed whenever the command itself is, so the last write may cross a limit by this much.
     private static let smallGrowthBytes: Int = 64 << 10
@@ -114,7 +114,7 @@ extension Execution {
         -> Bool
     {
         if hasWritten { scriptMemory.noteWrite() }
-        // A note of each call, and each message, waits in memory until the script has ended (`Deliveries`).
+        // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
         scriptMemory.hold(bytes: 2 * MemoryBudget.overheadBytes)
         if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptMemory.hold(bytes: words[index].count) } }
         if scriptMemory.heldBytes > budget.workBytes {

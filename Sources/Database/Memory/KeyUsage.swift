@@ -1,13 +1,13 @@
 import Base
 
-/// Keeps the 24 bits in each key that say how it is used (`StoredKey.usage`). They are local to the node and decide nothing while an entry
-/// is applied; the leader reads them to choose keys to evict.
+/// Maintains the 24 bits of LRU or LFU data in each key (`StoredKey.usage`). They are local to the node and decide nothing while
+/// an entry is applied; the leader reads them to choose keys to evict.
 ///
-/// Under an LFU policy they hold the minute of the last use (16 bits) and a logarithmic counter (8 bits), as Redis documents it. Otherwise
-/// they hold the second of the last use.
+/// Under an LFU policy they hold the minute of the last use (16 bits) and a logarithmic counter (8 bits), as Redis documents it.
+/// Otherwise they hold the second of the last use.
 ///
-/// Writes reach every node through the log. Reads don't, so a read that changes the bits is queued for the other nodes (`takeReads`).
-/// That is at most once a second per key under LRU, and rarer with every step of the counter under LFU.
+/// Writes reach every node through the log. Reads don't, so a read that changes the bits is queued for the other nodes
+/// (`takeReads`). That is at most once a second per key under LRU, and rarer with every step of the counter under LFU.
 package final class KeyUsage {
     /// Marks a value from `stamp` as an LFU one: an existing key has its counter incremented instead of being overwritten.
     static let frequencyMark: UInt32 = 1 << 24
@@ -24,7 +24,7 @@ package final class KeyUsage {
 
     func follow(_ parameters: MemoryParameters) { self.parameters = parameters }
 
-    /// Whether the policy goes by use.
+    /// Whether the policy is LRU or LFU.
     private var isTracked: Bool { parameters.policy.isLRU || parameters.policy.isLFU }
 
     @inline(__always)
@@ -100,7 +100,7 @@ package final class KeyUsage {
 
     package var queuedBytes: Int { reads.count }
 
-    /// Hands out the queued reads, for `merge` on the other nodes, and empties the queue.
+    /// Passes the queued reads to `body`, for `merge` on the other nodes, and empties the queue.
     package func takeReads(_ body: (ByteView) -> Void) {
         body(reads.view)
         reads.truncate(to: 0)

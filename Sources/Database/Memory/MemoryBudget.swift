@@ -81,7 +81,7 @@ package struct MemoryBudget: Equatable, Sendable {
         }
     }
 
-    /// What the leader decides, as the numbers of `Notice.memoryBudget`: everything but `charged`.
+    /// What the leader decides, as the numbers of `Notice.memoryBudget`: everything except `charged`.
     package var grant: [UInt64] { MemoryBudget.fields.dropLast().map { UInt64(truncatingIfNeeded: self[keyPath: $0.path]) } }
 
     /// Takes over what `grant` encoded; ignores anything else.

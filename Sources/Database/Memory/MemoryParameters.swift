@@ -1,6 +1,6 @@
 import Base
 
-/// Which keys are evicted when the data exceeds `maxmemory`. Raw values are part of the format of stored states.
+/// Which keys are evicted when the data exceeds `maxmemory`. Raw values are part of the state file format.
 package enum EvictionPolicy: Int, CaseIterable, Sendable {
     case noEviction, allKeysLRU, allKeysLFU, allKeysRandom, volatileLRU, volatileLFU, volatileRandom, volatileTTL
 

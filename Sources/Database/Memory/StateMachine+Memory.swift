@@ -1,7 +1,7 @@
 import Base
 
-/// The leader's decisions about memory, as every replica applies them. Each names the term in which it was made: a deposed leader
-/// proposes its notices again, and by then its measurements are out of date.
+/// Applies the leader's memory decisions on every replica. Each carries the term in which it was made, because a deposed leader
+/// proposes its internal commands again, and by then its measurements are stale.
 extension StateMachine {
     /// Bytes that count towards `maxmemory`: `usedMemory` without what is about to be freed.
     package var dataBytes: Int { execution.keyspaces.reduce(0) { $0 + $1.memoryBytes } }

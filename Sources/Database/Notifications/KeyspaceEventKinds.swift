@@ -1,6 +1,7 @@
 import Base
 
-/// Which keyspace events are published, and on which channels: what `notify-keyspace-events` says. Raw values are part of stored states.
+/// Which keyspace events are published, and on which channels: the value of `notify-keyspace-events`. Raw values are part of the
+/// state file format.
 @usableFromInline package struct KeyspaceEventKinds: OptionSet, Sendable {
     @usableFromInline package let rawValue: UInt32
 
@@ -11,7 +12,7 @@ import Base
     /// Events are published on the channel of the event: `__keyevent@0__:set`.
     static let byEvent = KeyspaceEventKinds(rawValue: 1 << 1)
 
-    /// What happens to keys of any type: `del`, `expire`, `rename_from`.
+    /// Events for keys of any type: `del`, `expire`, `rename_from`.
     @inlinable package static var generic: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 2) }
     @inlinable package static var string: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 3) }
     @inlinable package static var list: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 4) }
@@ -21,11 +22,11 @@ import Base
     static let expired = KeyspaceEventKinds(rawValue: 1 << 8)
     static let evicted = KeyspaceEventKinds(rawValue: 1 << 9)
     @inlinable package static var stream: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 10) }
-    /// Keys that were read and are not there.
+    /// Reads of keys that don't exist.
     @inlinable package static var missed: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 11) }
     /// Never published: there are no modules.
     static let module = KeyspaceEventKinds(rawValue: 1 << 12)
-    /// Keys that were not there before.
+    /// Newly created keys.
     @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }
 
     /// What `A` stands for.
@@ -33,7 +34,7 @@ import Base
         .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module,
     ]
 
-    /// The letters in the order in which Redis shows them; those behind the channels' own are not among the first ones.
+    /// The letters in the order in which Redis shows them.
     private static let letters: [(letter: UInt8, kind: KeyspaceEventKinds)] = [
         (UInt8(ascii: "g"), .generic), (UInt8(ascii: "$"), .string), (UInt8(ascii: "l"), .list), (UInt8(ascii: "s"), .set),
         (UInt8(ascii: "h"), .hash), (UInt8(ascii: "z"), .sortedSet), (UInt8(ascii: "x"), .expired),
@@ -41,13 +42,13 @@ import Base
         (UInt8(ascii: "K"), .byKey), (UInt8(ascii: "E"), .byEvent), (UInt8(ascii: "m"), .missed),
     ]
 
-    /// All that mean something.
+    /// All valid flags.
     static let known = letters.reduce(into: KeyspaceEventKinds()) { $0.insert($1.kind) }
 
-    /// What is said to letters that mean nothing.
+    /// The error for an invalid letter.
     package static let objection = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 
-    /// Reads letters in any order; nil where one means nothing.
+    /// Parses letters in any order; nil if one is invalid.
     package init?(_ text: ByteView) {
         var kinds: KeyspaceEventKinds = []
         for index in 0..<text.count {
@@ -62,12 +63,12 @@ import Base
         self = kinds
     }
 
-    /// The letters as Redis shows them: `A` for what it stands for.
+    /// The letters as Redis shows them, abbreviated with `A` if possible.
     package var text: String {
         let hasAll = isSuperset(of: .all)
         var letters: [UInt8] = hasAll ? [UInt8(ascii: "A")] : []
         for (letter, kind) in KeyspaceEventKinds.letters where contains(kind) {
-            // Redis leaves the n out behind an A.
+            // Redis omits `n` after `A`.
             if !hasAll || KeyspaceEventKinds.all.isDisjoint(with: kind) && kind != .new { letters.append(letter) }
         }
         return String(decoding: letters, as: UTF8.self)

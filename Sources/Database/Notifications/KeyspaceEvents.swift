@@ -1,7 +1,6 @@
 import Base
 
-/// Keyspace events of the command at work, in the order in which they happened. They are published when it ends, as a body may still have
-/// values open.
+/// The running command's keyspace events, in order. They are published when it ends, because its body may still have values open.
 @usableFromInline package final class KeyspaceEvents {
     struct Event {
         var database: Int
@@ -22,7 +21,7 @@ import Base
 
     func key(of event: Event) -> ByteView { keys.view.slice(event.key.lowerBound, event.key.count) }
 
-    /// Calls `body` with the key of each event. Those of a read are all about keys that it did not find.
+    /// Calls `body` with the key of each event. For a read, these are all key misses.
     package func forEachKey(_ body: (ByteView) -> Void) { for event in list { body(key(of: event)) } }
 
     package func removeAll() {
@@ -32,10 +31,10 @@ import Base
     }
 }
 
-// What bodies say about the keys that they change (`notify-keyspace-events`): the same events in the same order as Redis. What they have in
-// common is noted where it is done: `new` where a key is set that was not there, `del` where one is deleted or left empty, `expired`.
+// Keyspace notifications (`notify-keyspace-events`). Command bodies report the same events in the same order as Redis. Shared
+// code reports the common ones: `new` for a created key, `del` for a deleted or emptied key, and `expired`.
 extension Execution {
-    /// Notes an event, if anybody wants events of its kind.
+    /// Queues an event if its kind is enabled.
     @inlinable @inline(__always)
     package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView) {
         if notified.rawValue & kind.rawValue == kind.rawValue { events.append(event, key, database) }
@@ -47,7 +46,7 @@ extension Execution {
         events.append(event, key, number)
     }
 
-    /// Notes that a key is about to be set, whatever is there.
+    /// Call before setting a key: queues `expired` and `new` as needed.
     @inline(__always)
     func notifySetting(_ key: ByteView) {
         if !notified.isDisjoint(with: [.new, .expired]) { notifyNew(key) }
@@ -62,7 +61,7 @@ extension Execution {
         notify(.new, "new", key)
     }
 
-    /// Notes that a key goes because its deadline has come, or that of all its fields.
+    /// Queues the events for a key that has expired, or whose hash fields have all expired.
     func notifyExpiry(of entry: StoredKey, _ key: ByteView, in keyspace: Keyspace) {
         if notified.isEmpty { return }
         if let deadline = entry.deadline, deadline <= now.milliseconds { return notify(.expired, "expired", key, in: keyspace) }
@@ -70,7 +69,7 @@ extension Execution {
         notify(.generic, "del", key, in: keyspace)
     }
 
-    /// Publishes what was noted. What a read notes (`keymiss`) is left to the node.
+    /// Publishes the queued events. The node handles those of a read (`keymiss`).
     @inline(never)
     func publishEvents() {
         if events.isEmpty || isRead { return }

@@ -4,7 +4,7 @@ extension ExtendedFloat {
     /// Longest text that is looked at, in bytes.
     private static let textBytesMax = 5119
 
-    /// Reads a whole text as C's `strtold` does, without leading blanks, "nan", and what overflows or underflows to zero; nil then.
+    /// Parses the whole text as C's `strtold` does. Nil for leading spaces, "nan", overflow, or underflow to zero.
     package init?(text: ByteView) {
         if text.isEmpty || text.count > ExtendedFloat.textBytesMax { return nil }
         let isNegative = text[0] == UInt8(ascii: "-")
@@ -90,7 +90,7 @@ extension LargeInteger {
 private struct ScannedNumber {
     /// Digits without the point and without zeros in front.
     private var digits: [UInt8] = []
-    /// The power of the base (of 2, for hexadecimal) that the last digit stands for.
+    /// The power of ten (of two, for hexadecimal) of the last digit.
     private var exponent = 0
     var significantDigits: Int { digits.count }
 

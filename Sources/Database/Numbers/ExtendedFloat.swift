@@ -3,13 +3,13 @@ import Base
 /// A floating-point number with 64 bits of precision and 15 of exponent, rounded to nearest, ties to even: what `long double` is
 /// on x86-64, computed with integers alone, so that every platform gets the same bits.
 ///
-/// INCRBYFLOAT and HINCRBYFLOAT count with it, because Redis does and its texts show all the digits.
+/// INCRBYFLOAT and HINCRBYFLOAT use it because Redis does, and its replies show all the digits.
 package struct ExtendedFloat: Equatable, Sendable {
     /// The value is `significand * 2^exponent`, negated when `isNegative`.
     let significand: UInt64
     let exponent: Int
     let isNegative: Bool
-    /// False for the infinities, and for what is no number.
+    /// False for infinities and NaN.
     package let isFinite: Bool
 
     /// Exponent of the last bit of the smallest numbers.
@@ -93,7 +93,7 @@ package struct ExtendedFloat: Equatable, Sendable {
             sum = largeBits + smallBits
         } else {
             sum = largeBits - smallBits
-            // What was cut off the smaller one makes the difference a little less.
+            // The bits cut off the smaller operand reduce the difference slightly.
             if inexact { sum -= 1 }
         }
         if sum == 0 { return .zero }

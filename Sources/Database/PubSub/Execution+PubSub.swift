@@ -1,28 +1,28 @@
 import Base
 import RESP
 
-// Publishing and listening. Subscriptions are system records (`SubscriptionRecords`), and a message is delivered where its PUBLISH is applied: on every node, to that
-// node's own clients, in the order of the log.
+// Pub/sub. Subscriptions are system keys (`SubscriptionRecords`). When a node applies a PUBLISH, it delivers the message to its
+// own clients, so all subscribers get messages in log order.
 extension Execution {
-    /// Subscriptions that one client may have.
+    /// The maximum number of subscriptions per client.
     package static let subscriptionsOfClientMax = 100_000
-    /// Subscriptions of all clients of the cluster.
+    /// The maximum number of subscriptions in the cluster.
     package static let subscriptionsMax = 1_000_000
-    /// Bytes of the names of all of them.
+    /// The maximum total size of their names, in bytes.
     package static let subscriptionBytesMax = 256 << 20
-    /// Bytes of a channel's name or a pattern that is listened to.
+    /// The maximum length of a subscribed channel name or pattern.
     package static let topicBytesMax = 4096
 
-    /// Sends a message to whoever listens to a channel, by its name or with a pattern, and keeps it for those who come back. May be called by whatever is carried out in the log, in
-    /// the middle of a command too: it looks at no key and uses no scratch buffer.
+    /// Sends a message to a channel's subscribers, including pattern subscribers, and adds it to the channel's history. Any
+    /// logged command may call this at any point: it reads no user key and uses no shared scratch buffer.
     ///
-    /// - Parameter isEvent: it tells of a changed key.
-    /// - Returns: subscriptions that it reaches in the whole cluster.
+    /// - Parameter isEvent: whether the message is a keyspace notification.
+    /// - Returns: the number of subscriptions reached in the whole cluster.
     @discardableResult
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read publishes nothing")
         let receivers = subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
-        // There are as many events as changes: they are kept where anybody listens, or may come back to it.
+        // Every write can cause an event, so events enter the history only if there is a subscriber, or one may resume.
         if !historyLimits.isOff
             && (!isEvent || receivers > 0 || namedSubscribers.departureCount > 0 || hasAbsentListeners(channel))
             && !isVolatile(channel)
@@ -32,14 +32,15 @@ extension Execution {
         return receivers
     }
 
-    /// Whether anybody listens to a channel who does not count as a receiver: a node that is not heard of may live, and get the messages later.
+    /// Whether a channel has subscribers on absent nodes. They don't count as receivers, but their node may be alive and deliver
+    /// the messages later.
     private func hasAbsentListeners(_ channel: ByteView) -> Bool {
         if waiters.absent.isEmpty || subscriptions.count == 0 || clusterVersion < .second { return false }
         return subscriptions.find(.channel, channel) != nil
             || subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
     }
 
-    /// Delivers a message to the audience; returns how many listen in the whole cluster.
+    /// Delivers a message to this node's subscribers; returns the number of receivers in the whole cluster.
     func deliver(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
         var receivers = 0
         if let topic = subscriptions.find(isShard ? .shard : .channel, channel) {
@@ -57,12 +58,12 @@ extension Execution {
         return receivers
     }
 
-    /// Those who listen to a topic, without the clients of nodes that are not heard of.
+    /// The number of a topic's subscribers, excluding clients of absent nodes.
     package func receiverCount(_ topic: Topic) -> Int {
         waiters.absent.reduce(topic.listeners.count) { $0 - topic.count(of: $1) }
     }
 
-    /// Lets a client listen; false where it does already.
+    /// Subscribes a client; false if it is already subscribed.
     package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !subscriptions.add(kind, name, client) { return false }
         if namedSubscribers.name(of: client) == nil {
@@ -73,7 +74,7 @@ extension Execution {
         return true
     }
 
-    /// Lets a client listen no more; false where it does not.
+    /// Unsubscribes a client; false if it was not subscribed.
     @discardableResult
     package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         namedSubscribers.unindex(kind, name, client, self)
@@ -93,7 +94,7 @@ extension Execution {
 }
 
 extension ReplyWriter {
-    /// A message as its receiver sees it: what it is, and its parts.
+    /// Writes a pub/sub message: its kind, then its parts.
     func message(_ kind: StaticString, _ parts: ByteView...) {
         push(parts.count + 1)
         bulk(kind)
@@ -102,9 +103,9 @@ extension ReplyWriter {
 }
 
 extension StateMachine {
-    /// What a client listens to.
+    /// A client's subscription counts.
     package func listening(of client: ClientReference) -> ListeningCounts { execution.subscriptions.counts(of: client) }
 
-    /// Channels, patterns and shard channels that anybody in the cluster listens to.
+    /// The number of channels, patterns and shard channels with a subscriber anywhere in the cluster.
     package var topicCounts: ListeningCounts { execution.subscriptions.topicCounts }
 }

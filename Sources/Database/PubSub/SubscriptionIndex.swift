@@ -1,12 +1,12 @@
 import Base
 
-/// Who listens to what, in the whole cluster: the index of the system records of kind `subscription`.
+/// All subscriptions of the cluster: the in-memory index of the system keys of kind `subscription`.
 ///
-/// Nothing that can be seen follows the order of its dictionaries, which differs from process to process.
+/// No visible result may depend on dictionary order, which differs between processes.
 package struct SubscriptionIndex {
-    /// What one client listens to.
+    /// The subscriptions of one client.
     private struct Listening {
-        /// By their numbers.
+        /// By `Topic.number`.
         var topics: [UInt64: Topic] = [:]
         /// By `TopicKind`: channels, patterns, shard channels.
         var counts = ListeningCounts()
@@ -16,22 +16,23 @@ package struct SubscriptionIndex {
     private var topics: [UInt64: Topic] = [:]
     private var lastNumber: UInt64 = 0
     private var clients: [ClientReference: Listening] = [:]
-    /// The keys of `clients`. A leader asks for those of a node in every turn while that node is away.
+    /// The keys of `clients`, in order. While a node is unreachable, the leader looks up its subscribers in every event-loop
+    /// iteration.
     private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
-    /// Patterns in order of their bytes: every published message is held against all of them.
+    /// All patterns, in byte order. Every published message is matched against all of them.
     private(set) var patterns: OrderedSet<Topic> = OrderedSet()
-    /// Topics by kind.
+    /// The number of topics of each kind.
     package private(set) var topicCounts = ListeningCounts()
-    /// Subscriptions of all clients.
+    /// The number of subscriptions of all clients.
     package private(set) var count = 0
-    /// Bytes of their names.
+    /// The total size of their names.
     package private(set) var byteCount = 0
 
     init(seed: UInt64) { self.seed = seed }
 
     private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
 
-    /// A channel or pattern that somebody listens to.
+    /// Looks up a channel or pattern; nil if it has no subscriber.
     package func find(_ kind: TopicKind, _ name: ByteView) -> Topic? {
         if topics.isEmpty { return nil }
         var topic = topics[hash(kind, name)]
@@ -42,10 +43,10 @@ package struct SubscriptionIndex {
         return nil
     }
 
-    /// How much a client listens to.
+    /// A client's subscription counts.
     package func counts(of client: ClientReference) -> ListeningCounts { clients[client]?.counts ?? ListeningCounts() }
 
-    /// False where the client listens to it already.
+    /// Adds a subscription; false if it already exists.
     mutating func add(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         let topic: Topic
         if let known = find(kind, name) {
@@ -68,7 +69,7 @@ package struct SubscriptionIndex {
         return true
     }
 
-    /// False where the client does not listen to it.
+    /// Removes a subscription; false if it does not exist.
     mutating func remove(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         guard let topic = find(kind, name), topic.remove(client) else { return false }
         clients[client]?.topics[topic.number] = nil
@@ -99,13 +100,13 @@ package struct SubscriptionIndex {
     /// The topics of a client, in no particular order.
     func topics(of client: ClientReference) -> [Topic] { clients[client].map { Array($0.topics.values) } ?? [] }
 
-    /// What a client listens to, of one kind, in order of the names.
+    /// The names of a client's topics of one kind, sorted.
     package func names(of client: ClientReference, _ kind: TopicKind) -> [[UInt8]] {
         guard let listening = clients[client], listening.counts[kind] > 0 else { return [] }
         return sorted(listening.topics.values.filter { $0.kind == kind }.map(\.name))
     }
 
-    /// All topics of a kind that a pattern matches, in order of the names.
+    /// The names of all topics of one kind that match a pattern, sorted.
     package func names(_ kind: TopicKind, matching pattern: ByteView?) -> [[UInt8]] {
         var names: [[UInt8]] = []
         for first in topics.values {
@@ -124,11 +125,11 @@ package struct SubscriptionIndex {
         names.ordered { a, b in a.withView { a in b.withView { a.compare($0) } } < 0 }
     }
 
-    /// Whether a client of a node listens to anything.
+    /// Whether any client of a node has a subscription.
     func hasAny(of owner: NodeID) -> Bool { subscribers.hasClients(of: owner, before: Incarnation(.max)) }
 }
 
-/// Numbers by `TopicKind`.
+/// One count per `TopicKind`.
 package struct ListeningCounts: Equatable, Sendable {
     /// Channels of PUBLISH.
     package var channels = 0
@@ -137,10 +138,10 @@ package struct ListeningCounts: Equatable, Sendable {
     /// Channels of SPUBLISH.
     package var shards = 0
 
-    /// None.
+    /// All counts are zero.
     package init() {}
 
-    /// Whether there is any.
+    /// Whether all counts are zero.
     package var isEmpty: Bool { channels + patterns + shards == 0 }
 
     subscript(kind: TopicKind) -> Int {

@@ -1,6 +1,7 @@
 import Base
 
-/// Who listens to what: the kind of topic, the client and the name. The value says from where on a client that can come back has got all messages.
+/// The system keys of subscriptions. A key holds the topic kind, the client and the topic name. For a named client, the value
+/// holds the sequence number after which it gets all messages (`setCompleteSince`).
 struct SubscriptionRecords: SystemTable {
     static let kind = SystemRecordKind.subscription
 
@@ -23,7 +24,7 @@ struct SubscriptionRecords: SystemTable {
         }
     }
 
-    /// Its name goes, too, and where it was is noted.
+    /// Ends the client's subscriptions, stores its position and forgets its name.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
         execution.namedSubscribers.clientGone(client, after: sequence, execution)
     }
@@ -37,7 +38,7 @@ struct SubscriptionRecords: SystemTable {
     }
 }
 
-/// Patterns of channels whose messages do not go through the log: one record.
+/// The single system key that holds the patterns of volatile channels, whose messages bypass the log.
 struct VolatileChannelRecords: SystemTable {
     static let kind = SystemRecordKind.volatileChannels
 

@@ -1,6 +1,6 @@
 import Base
 
-/// What a client can listen to. Raw values are part of the format of stored states.
+/// What a client can subscribe to. Raw values are part of the state file format.
 package enum TopicKind: UInt8, CaseIterable, Sendable {
     /// A channel of PUBLISH, by its name.
     case channel = 1
@@ -10,18 +10,18 @@ package enum TopicKind: UInt8, CaseIterable, Sendable {
     case shard = 3
 }
 
-/// A channel or pattern that somebody listens to.
+/// A channel or pattern that has subscribers.
 package final class Topic {
     let kind: TopicKind
     let name: [UInt8]
     let hash: UInt64
-    /// Tells it from all others of this index.
+    /// Unique within its `SubscriptionIndex`.
     let number: UInt64
-    /// Ascending, so that those of one node's run stand together.
+    /// The subscribers, sorted so that those of one node incarnation are adjacent.
     private(set) var listeners: OrderedSet<ClientReference> = OrderedSet()
     /// The number of subscribers on each node that has any, in the order of the nodes.
     private var counts: [(node: NodeID, count: Int)] = []
-    /// Another topic whose name has the same hash.
+    /// The next topic with the same hash.
     var next: Topic?
 
     init(_ kind: TopicKind, _ name: [UInt8], hash: UInt64, number: UInt64, first: ClientReference) {
@@ -32,10 +32,10 @@ package final class Topic {
         _ = add(first)
     }
 
-    /// Whether a client listens.
+    /// Whether a client is subscribed.
     package func has(_ client: ClientReference) -> Bool { listeners.contains(client) }
 
-    /// False where it is there already.
+    /// Adds a subscriber; false if it is already subscribed.
     func add(_ client: ClientReference) -> Bool {
         if !listeners.insert(client) { return false }
         let place = counts.firstIndex { $0.node >= client.owner } ?? counts.count
@@ -44,7 +44,7 @@ package final class Topic {
         return true
     }
 
-    /// False where it is not there.
+    /// Removes a subscriber; false if it is not subscribed.
     func remove(_ client: ClientReference) -> Bool {
         guard listeners.remove(client), let place = counts.firstIndex(where: { $0.node == client.owner }) else { return false }
         counts[place].count -= 1
@@ -52,10 +52,10 @@ package final class Topic {
         return true
     }
 
-    /// Names each node with a listener once.
+    /// Calls `body` once for each node that has a subscriber.
     func forEachNode(_ body: (NodeID) -> Void) { for (node, _) in counts { body(node) } }
 
-    /// Listeners of all runs of a node.
+    /// The number of subscribers on a node, across its incarnations.
     func count(of owner: NodeID) -> Int { counts.first { $0.node == owner }?.count ?? 0 }
 
     /// Calls `body` with the connection of each subscriber on one incarnation of a node, in ascending order.

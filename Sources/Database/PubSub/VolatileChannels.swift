@@ -1,7 +1,8 @@
 import Base
 
-/// Channels whose messages are not worth an entry of the log (`volatile-channels`): a node hands them to its own subscribers and to the other nodes, as Redis
-/// does, and whoever is not there misses them. Which ones is replicated; within transactions they go through the log all the same.
+/// Volatile channels (`volatile-channels`) bypass the log. As in Redis, a node sends such a message directly to its own
+/// subscribers and to the other nodes, and disconnected subscribers miss it. The list of patterns is replicated. A PUBLISH inside
+/// a transaction still goes through the log.
 extension Execution {
     package static let volatileChannelsParameter: StaticString = "volatile-channels"
     static let volatilePatternsMax = 64
@@ -15,7 +16,7 @@ extension Execution {
         text.count <= volatileBytesMax && patterns(text).count <= volatilePatternsMax
     }
 
-    /// Sets the patterns, which stand between blanks; an error where there are too many.
+    /// Sets the space-separated patterns. Returns an error if they exceed the limits.
     package func setVolatileChannels(_ text: ByteView) -> String? {
         let patterns = Execution.patterns(text)
         if !Execution.accepts(volatileChannels: text) {
@@ -35,10 +36,10 @@ extension Execution {
 extension StateMachine {
     package var hasVolatileChannels: Bool { !execution.volatilePatterns.isEmpty }
 
-    /// Whether messages of a channel do not go through the log.
+    /// Whether a channel's messages bypass the log.
     package func isVolatile(_ channel: ByteView) -> Bool { execution.isVolatile(channel) }
 
-    /// Delivers a message that is not in the log to the audience; returns how many listen in the whole cluster.
+    /// Delivers a volatile message to this node's subscribers; returns the number of receivers in the whole cluster.
     package func publishVolatile(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
         check(open == nil || isSuspended, "what is not in the log is published between two entries, or beside a suspended one")
         return execution.subscriptions.count == 0 ? 0 : execution.deliver(channel, message, isShard: isShard)
@@ -46,7 +47,8 @@ extension StateMachine {
 }
 
 extension StateMachine {
-    /// Sends a message to one client of the audience as often as it listens to a channel: what a node tells its own clients, each in its own words.
+    /// Sends a message to one local client, once for each of its subscriptions that matches the channel. A node uses this for
+    /// messages whose content differs per client.
     package func tell(_ client: ClientReference, _ channel: StaticString, _ message: ByteView) {
         check(open == nil || isSuspended, "what is not in the log is told between two entries, or beside a suspended one")
         let (channel, deliveries) = (ByteView(channel), execution.deliveries)

@@ -1,9 +1,9 @@
 import Base
 
-/// The frame of what DUMP returns and RESTORE takes: type and value, then the format's version (UInt16) and the checksum of everything before
-/// it (CRC64), both little-endian.
+/// The payload format of DUMP and RESTORE: type and value, then the RDB version (UInt16) and a checksum of everything before it
+/// (CRC64), both little-endian.
 package enum DumpPayload {
-    /// Bytes behind the value.
+    /// The size of the version and checksum.
     package static let footerBytes = 10
 
     /// Ends a payload whose type and value are all that `buffer` holds from `start` on.
@@ -23,9 +23,9 @@ package enum DumpPayload {
         return (payload.slice(0, end), version)
     }
 
-    /// Reads the one value that all of the reader's bytes are. A string may be the reader's own: keep the reader alive.
+    /// Decodes a value that fills the reader's input. A string may point into the reader, so keep the reader alive.
     ///
-    /// - Parameter version: the payload's, which says what some of the types are.
+    /// - Parameter version: the payload's RDB version, which decides the meaning of some type bytes.
     package static func value(
         _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldDeadlines, seed: UInt64, limits: CollectionLimits,
         isFirstRelease: Bool = false

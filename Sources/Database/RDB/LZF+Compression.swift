@@ -1,21 +1,20 @@
 import Base
 
 extension LZF {
-    /// Farthest that a reference reaches back, in bytes.
+    /// The maximum distance of a back-reference, in bytes.
     private static let distanceMax = 1 << 13
-    /// Most bytes that one reference stands for.
+    /// The maximum length of a back-reference.
     private static let matchMax = 264
-    /// Most bytes that stand as they are behind one control byte.
+    /// The maximum number of literal bytes after one control byte.
     private static let literalMax = 32
 
-    /// Appends `input` in compressed form where that is at least four bytes shorter; appends nothing and returns false where it is not.
-    /// Three bytes that came before are found through a small table of where each hash was seen last: greedy, and the same bytes
-    /// everywhere.
+    /// Appends `input` compressed if that saves at least four bytes; otherwise appends nothing and returns false. It finds
+    /// matches greedily through a small hash table of three-byte sequences, and gives the same output on every platform.
     static func compress(_ input: ByteView, to output: ByteBuffer) -> Bool {
         check(output.isEmpty, "a string is compressed into an empty buffer")
         let count = input.count
         if count <= 4 || count > Int(UInt32.max) { return false }
-        // A table in proportion, so that short strings are not dominated by clearing it.
+        // Size the table to the input, so that clearing it does not dominate for short strings.
         let bits = UInt32(min(14, max(6, Int.bitWidth - count.leadingZeroBitCount - 1)))
         return withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 1 << Int(bits)) { table in
             table.initialize(repeating: 0)
@@ -28,7 +27,7 @@ extension LZF {
     ) -> Bool {
         let count = input.count
         let limit = count - 4
-        // Bytes as they are take a byte more for every 32; a reference takes no more than what it stands for.
+        // Literals take one extra byte per 32. A reference is never longer than the bytes it replaces.
         let room = output.reserve(count + count / literalMax + 16)
         guard let start = room.baseAddress else { return false }
         let bytes = input.start
@@ -37,7 +36,7 @@ extension LZF {
         var literals = 0
         while position + 2 < count {
             let slot = Int((three(bytes + position, isLast: position + 3 == count) &* 0x9E37_79B1) >> shift)
-            // Places are kept plus one: 0 is nowhere.
+            // Positions are stored plus one; 0 means empty.
             let before = Int(table[slot]) - 1
             table[slot] = UInt32(position + 1)
             let distance = position - before - 1
@@ -75,11 +74,11 @@ extension LZF {
     /// Bytes that are compared one by one.
     private static let shortMatch = 16
 
-    /// How many bytes are the same, up to `most`; there are so many at both.
+    /// The length of the common prefix, up to `most`. Both pointers must have that many bytes.
     @inline(__always)
     private static func matching(_ first: UnsafeRawPointer, _ second: UnsafeRawPointer, most: Int) -> Int {
         var length = 0
-        // A short one byte by byte: the next search then begins before its length is known, where the processor foresees it.
+        // Compare short matches byte by byte, so that branch prediction lets the next search start before the length is known.
         while length < min(most, shortMatch) {
             if first.load(fromByteOffset: length, as: UInt8.self) != second.load(fromByteOffset: length, as: UInt8.self) {
                 return length
@@ -101,7 +100,7 @@ extension LZF {
         return length
     }
 
-    /// Appends bytes as they are. What is written behind them, up to eight bytes, is written over later.
+    /// Appends literal bytes. It may write up to eight bytes beyond them, which are overwritten later.
     @inline(__always)
     private static func appendLiterals(
         _ bytes: UnsafeRawPointer, _ count: Int, readable: Int, to target: inout UnsafeMutableRawPointer

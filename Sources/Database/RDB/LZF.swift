@@ -1,13 +1,12 @@
 import Base
 
-/// The LZF format, which Redis uses for strings: runs of bytes as they are, and references to bytes that came up to 8 KiB
-/// before.
+/// The LZF format, which Redis uses for strings: runs of literal bytes, and back-references up to 8 KiB away.
 enum LZF {
-    /// The most that one byte of input can stand for: three bytes make 264.
+    /// The maximum expansion ratio: three input bytes can produce 264.
     static let expansionMax = 88
 
-    /// Appends what `input` stands for to `output`, which is empty. False when the input is damaged or is not exactly `expected`
-    /// bytes long; then the output is of no use.
+    /// Decompresses `input` into `output`, which must be empty. Returns false if the input is corrupt or does not produce exactly
+    /// `expected` bytes; the output is then unusable.
     static func decompress(_ input: ByteView, expected: Int, into output: ByteBuffer) -> Bool {
         check(output.isEmpty, "a string is unfolded into an empty buffer")
         if expected <= 0 || expected > input.count.multipliedReportingOverflow(by: expansionMax).partialValue { return false }
@@ -51,8 +50,8 @@ enum LZF {
         return true
     }
 
-    /// Copies a run of bytes that were written to where the next are. Exactly as many where they are few: what is read next may be what is
-    /// written now, and is there sooner where one store wrote all of it.
+    /// Copies a back-reference. Short runs are copied exactly: the next read may be of these bytes, and store forwarding is
+    /// faster if one store wrote them.
     @inline(__always)
     private static func copy(
         _ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ run: Int, distance: Int, room: Int
@@ -67,7 +66,7 @@ enum LZF {
         }
     }
 
-    /// Copies the first and the last bytes of a run, which are all of them.
+    /// Copies a run as two possibly overlapping words.
     @inline(__always)
     private static func ends<Word: FixedWidthInteger & BitwiseCopyable>(
         _ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ run: Int, as type: Word.Type
@@ -78,11 +77,11 @@ enum LZF {
         target.storeBytes(of: back, toByteOffset: last, as: type)
     }
 
-    /// Copies bytes that were written to where the next are. They may overlap, and then the bytes just written are repeated.
+    /// Copies a back-reference that may overlap its target, in which case the bytes repeat.
     @inline(__always)
     private static func repeated(_ source: UnsafeRawPointer, _ target: UnsafeMutableRawPointer, _ count: Int, room: Int) {
         var index = 0
-        // Eight at a time where what is read lies before what is written, and what is too much is written again.
+        // Copy eight bytes at a time if the distance allows it. Excess bytes are overwritten later.
         if UnsafeRawPointer(target) - source >= 8, count + 8 <= room {
             while index < count {
                 target.storeBytes(

@@ -1,9 +1,9 @@
 import Base
 
-// Taking a listpack over as it lies in memory. What Redis writes for a small hash, set or sorted set is what a packed list here has too, so
-// its entries need not be added one by one, each with a search for its like among those before: they are looked at once.
+// The fast path for loading a listpack. Redis's listpack for a small hash, set or sorted set has the same entries as a
+// `PackedList`. So it can be validated in one pass and copied, instead of adding each element with a search for duplicates.
 extension ListpackReader {
-    /// What the elements are, and so what must hold of them besides that none comes twice.
+    /// What the elements are, which decides the checks besides uniqueness.
     enum Meaning {
         case members
         case fieldsAndValues
@@ -13,18 +13,18 @@ extension ListpackReader {
         fileprivate var elementsEach: Int { self == .members ? 1 : 2 }
     }
 
-    /// The longest listpack that is taken over.
+    /// The maximum listpack size for the fast path.
     private static let wholeBytesMax = 1 << 20
     /// Digits of an integer, with its sign.
     private static let integerBytesMax = 20
 
-    /// All elements as a packed list; nil where adding them one by one would make something else of them (one is too long or too much,
-    /// comes twice, is out of order, or is written as this store does not write it) or they are damaged: which of all that it is, is for
-    /// the caller to find out.
+    /// Copies a listpack into a packed list. Returns nil if it is corrupt, or if adding the elements one by one would give a
+    /// different result: an element is too long, a duplicate, out of order or encoded differently than here, or there are too
+    /// many. The caller then takes the slow path.
     ///
     /// - Parameters:
-    ///   - entriesMax: members or fields that a packed list has at most.
-    ///   - bytesMax: bytes of an element at most.
+    ///   - entriesMax: the maximum number of members or fields in a packed list.
+    ///   - bytesMax: the maximum size of an element.
     static func list(
         _ view: ByteView, of meaning: Meaning, entriesMax: Int, bytesMax: Int, seed: UInt64
     ) -> PackedList? {
@@ -33,7 +33,7 @@ extension ListpackReader {
         let bytes = view.slice(headerBytes, view.count - headerBytes - 1)
         let count = Int(view.integer(at: 4, as: UInt16.self))
         let entries = count / meaning.elementsEach
-        // An element has two bytes at least; and the largest number stands for an unknown one.
+        // An element has at least two bytes, and a count of 65535 means unknown.
         if count == 0 || count == 65535 || count > bytes.count / 2 { return nil }
         if entries > entriesMax || count != entries * meaning.elementsEach { return nil }
         guard let strings = plainStrings(bytes, meaning, count: count, bytesMax: bytesMax, seed: seed) else { return nil }
@@ -62,16 +62,16 @@ extension ListpackReader {
         return high
     }
 
-    /// Looks at every entry once: whether it is sound, what this store writes for its element, and none too long, and whether no member or
-    /// field comes twice; nil where it is not so. Equal ones are written alike, so their bytes are compared.
+    /// Validates all entries in one pass: each must be well-formed, canonically encoded and not too long, and no member or field
+    /// may repeat. Returns nil otherwise. Equal elements have equal encodings, so their bytes are compared.
     ///
-    /// The result says whether the list can be searched like a text (`PackedList` says why): where all entries are numbers from 0 to 127 and
-    /// strings of up to 63 bytes it is the number of strings, which is that of bytes from 128 on where there are none in the strings; where
-    /// there are others, it is -1.
+    /// The result helps to decide `PackedList.isPlain`. If all entries are integers from 0 to 127 or strings of up to 63 bytes,
+    /// it is the number of strings; otherwise it is -1. The strings are all ASCII if that number equals the count of bytes of 128
+    /// or more.
     private static func plainStrings(
         _ bytes: ByteView, _ meaning: Meaning, count: Int, bytesMax: Int, seed: UInt64
     ) -> Int? {
-        // Three quarters of the places stay free, so that few are taken already.
+        // Keep the table at most a quarter full, so that collisions are rare.
         let bits = Int.bitWidth - (4 * count / meaning.elementsEach).leadingZeroBitCount
         return withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 1 << bits) { table in
             table.initialize(repeating: 0)
@@ -88,8 +88,7 @@ extension ListpackReader {
         }
     }
 
-    /// Bytes of an entry without its backward length, and of that; nil where it is damaged, this store would write its element otherwise, or
-    /// it is too long.
+    /// The sizes of an entry's body and backward length; nil if it is corrupt, not canonically encoded, or too long.
     @inline(__always)
     private static func ownBytes(
         _ bytes: ByteView, _ place: Int, bytesMax: Int, _ strings: inout Int, _ isPlain: inout Bool
@@ -99,7 +98,7 @@ extension ListpackReader {
         let entry = bytes.start + place
         let lead = entry.load(as: UInt8.self)
         if lead & 0xC0 == 0x80 {
-            // The usual case: a short string, with one byte behind it.
+            // The usual case: a short string with a one-byte backward length.
             let count = Int(lead & 0x3F)
             if count + 1 >= left || count > bytesMax { return nil }
             if entry.load(fromByteOffset: count + 1, as: UInt8.self) != UInt8(count + 1) { return nil }
@@ -121,7 +120,7 @@ extension ListpackReader {
         return (body, end - place - body)
     }
 
-    /// Notes where a member's entry is; false where an equal one was before.
+    /// Adds a member's entry to the hash table; false if it is a duplicate.
     @inline(__always)
     private static func insert(
         _ bytes: ByteView, _ place: Int, _ body: Int, into table: UnsafeMutableBufferPointer<UInt32>, seed: UInt64
@@ -129,7 +128,7 @@ extension ListpackReader {
         let mask = table.count - 1
         let element = bytes.slice(place, body)
         var slot = Int(truncatingIfNeeded: hash(element, seed: seed) >> 32) & mask
-        // Places are kept plus one: 0 is free.
+        // Positions are stored plus one; 0 means empty.
         while table[slot] != 0 {
             let other = Int(table[slot]) - 1
             if bytes.slice(other, PackedEntry.bodyBytes(bytes.start + other)).equals(element) { return false }
@@ -139,7 +138,7 @@ extension ListpackReader {
         return true
     }
 
-    /// Whether members ascend by score, then by bytes, and scores are integers, which stand alike in Redis and here.
+    /// Whether members ascend by score and then by bytes, and all scores are integers, which Redis encodes the same way.
     private static func isOrdered(_ bytes: ByteView) -> Bool {
         var place = bytes.start
         let end = place + bytes.count
@@ -165,7 +164,7 @@ extension ListpackReader {
 }
 
 extension PackedList {
-    /// A list of `count` entries that lie in memory as this store writes them; `isPlain` where they may be searched like a text.
+    /// A list of `count` entries that are already canonically encoded. `isPlain` is as in `PackedList.isPlain`.
     init(entries: ByteView, count: Int, isPlain: Bool) {
         self.init(room: entries.count)
         (page.start + head).copyMemory(from: entries.start, byteCount: entries.count)

@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The score that a text stands for.
+/// Parses a score.
 func score(fromText text: ByteView) throws(RDBError) -> Double {
     guard let score = parseDouble(text) else { throw .invalidScore }
     return score
@@ -39,7 +39,7 @@ struct ListpackReader: PackedReader {
         let end = view.count - 1
         var position = ListpackReader.headerBytes
         while position < end {
-            // The usual case: a short string, with one byte behind it.
+            // The usual case: a short string with a one-byte backward length.
             let lead = view.start.load(fromByteOffset: position, as: UInt8.self)
             if lead & 0xC0 == 0x80 {
                 let body = 1 + Int(lead & 0x3F)
@@ -58,12 +58,12 @@ struct ListpackReader: PackedReader {
         if counted != 65535 && counted != remaining { throw .invalidPacking }
     }
 
-    /// Where the entry at `position` ends, when it is sound.
+    /// The end of the entry at `position`; nil if it is corrupt.
     static func entryEnd(_ view: ByteView, at position: Int, limit: Int) -> Int? {
         guard let body = bodyBytes(view, at: position, limit: limit), body < limit - position else { return nil }
         let back = backBytes(view, at: position + body, body: body)
         if body > limit - position - back { return nil }
-        // The length behind the entry: seven bits a byte, the low ones last, marks on all but the first.
+        // The backward length: seven bits per byte, least significant last, with the high bit set in all bytes but the first.
         var value = 0
         for index in 0..<back {
             let byte = view[position + body + index]
@@ -73,15 +73,15 @@ struct ListpackReader: PackedReader {
         return value == body ? position + body + back : nil
     }
 
-    /// Bytes of the backward length at `position`, behind an entry of `body` bytes. From 127 on, the largest number of so many digits is written
-    /// with one more, which is 0 then. Redis 8.8 and 8.10 left that out.
+    /// The size of the backward length at `position`, after an entry of `body` bytes. Above 127, the largest value for each size
+    /// is written with an extra leading zero byte. Redis 8.8 and 8.10 omitted that byte.
     private static func backBytes(_ view: ByteView, at position: Int, body: Int) -> Int {
         let back = PackedEntry.backBytes(body)
         let isLargest = body == 16_383 || body == 2_097_151 || body == 268_435_455
         return isLargest && view[position] != 0 ? back - 1 : back
     }
 
-    /// Bytes of the entry at `position` without its backward length; nil when it is no entry or its head is cut off.
+    /// Bytes of the entry at `position` without its backward length; nil if its encoding is invalid or truncated.
     private static func bodyBytes(_ view: ByteView, at position: Int, limit: Int) -> Int? {
         let lead = view[position]
         if lead & 0x80 == 0 { return 1 }

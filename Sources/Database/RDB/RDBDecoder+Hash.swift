@@ -1,8 +1,8 @@
 import Base
 
-// Hashes whose fields have deadlines, and those that have the names of their fields apart.
+// Hashes with field TTLs, and hashes whose field names are stored separately (templates).
 extension RDBDecoder {
-    /// A hash for so many fields.
+    /// An empty hash in the encoding for `count` fields.
     private func emptyHash(for count: Int) -> HashValue {
         let hash = HashValue()
         if count > limits.hashEntries { hash.prepare(forBytes: Int.max, seed: seed, limits: limits) }
@@ -23,7 +23,8 @@ extension RDBDecoder {
         let count = try reader.count(bytesEach: type == .valkeyHashDeadlines ? 10 : 3)
         let hash = emptyHash(for: count)
         for _ in 0..<count {
-            // 0: none; otherwise how much later than the soonest, and one more. (Before the release: the deadline itself.)
+            // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one. The pre-release type has the time
+            // itself.
             let later = type == .valkeyHashDeadlines ? 0 : try reader.number()
             let field = try reader.string()
             let value = try reader.string()
@@ -31,7 +32,7 @@ extension RDBDecoder {
             if type == .valkeyHashDeadlines {
                 let time = try reader.integer(Int64.self)
                 if time < -1 { throw .invalidDeadline }
-                // Valkey has no limit for them; here the last one is in the year 4199.
+                // Valkey has no upper limit on field expiry times; here the limit is in the year 4199.
                 deadline = time == -1 ? nil : min(time, FieldDeadlines.deadlineMax)
             } else if later > 0 {
                 if later - 1 > UInt64(FieldDeadlines.deadlineMax - soonest) { throw .invalidDeadline }
@@ -43,7 +44,7 @@ extension RDBDecoder {
     }
 
     func hashOfPackedDeadlines(_ type: RDBType) throws(RDBError) -> HashValue {
-        // The soonest deadline, which the fields' own tell again.
+        // Skip the earliest expiry time, which the fields' own times repeat.
         if type == .hashListpackDeadlines { _ = try reader.integer(Int64.self) }
         var packed = try ListpackReader(try reader.string())
         if packed.remaining % 3 != 0 { throw .invalidPacking }
@@ -67,7 +68,7 @@ extension RDBDecoder {
         if let deadline { field.withBytes { hash.setDeadline(deadline, ofField: $0, seed: seed, now: Int64.min) } }
     }
 
-    /// A hash behind the names of its fields, which came with it.
+    /// A hash whose field names precede its values.
     func hashWithTemplate(_ type: RDBType) throws(RDBError) -> HashValue {
         let fields = try templateFields()
         let hash = emptyHash(for: fields.count)
@@ -79,7 +80,7 @@ extension RDBDecoder {
             return hash
         }
         var packed = try ListpackReader(try reader.string())
-        // The first element is a number that meant something to the server that wrote it.
+        // The first element is a template number that meant something only to the server that wrote it.
         if packed.remaining != fields.count + 1 { throw .invalidTemplate }
         _ = packed.next()
         for field in fields {

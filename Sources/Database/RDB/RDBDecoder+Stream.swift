@@ -1,13 +1,13 @@
 import Base
 
-// Streams: nodes of entries as listpacks, the stream's position, and its groups. Nodes are written again element by element, so that what is in
-// memory has one form whatever was read; counts, IDs and whose a pending entry is are compared wherever they stand twice.
+// Streams: listpack nodes of entries, the stream's position, and its groups. Nodes are re-encoded element by element, so that
+// they are canonical in memory. Counts, IDs and the owners of pending entries are cross-checked wherever the format repeats them.
 extension RDBDecoder {
     func stream(_ type: RDBType) throws(RDBError) -> CollectionValue {
         let form = type.streamForm ?? 1
         let nodes = try reader.count(bytesEach: 2)
         var made: [StreamNode] = []
-        // What was made belongs to the stream in the end; on an error it goes.
+        // The stream takes over the nodes at the end; on an error they are released.
         var isDone = false
         defer { if !isDone { for node in made { node.page.release() } } }
         var position = StreamValue.Position()
@@ -18,14 +18,14 @@ extension RDBDecoder {
             guard key.count == 16 else { throw .invalidStream }
             let base = StreamID(bytes: key)
             var source = try StreamNodeReader(try reader.string(), base: base, after: last)
-            // One with tombstones alone, which Redis may leave behind, is not kept.
+            // Redis may leave a node with only tombstones, which is dropped.
             guard let node = try source.node(requiresExactCounts: isFirstRelease) else { continue }
             made.append(node)
             last = node.lastID
             alive += UInt64(node.count)
         }
-        // The length says nothing that the entries don't, and may be wrong: XDEL of a release candidate of Redis 5.0 left it as it was, and
-        // servers carry it on from file to file.
+        // The stored length is redundant and may be wrong: XDEL in a Redis 5.0 release candidate did not update it, and servers
+        // copy it from file to file.
         if try reader.number() != alive && isFirstRelease { throw .invalidStream }
         position.lastID = try id()
         if let last, last > position.lastID { throw .invalidStream }
@@ -42,7 +42,7 @@ extension RDBDecoder {
         isDone = true
         let groups = try reader.count(bytesEach: 4)
         for _ in 0..<groups { try group(form, of: stream) }
-        // What producers have sent is not kept here: a command that is sent again is a matter of the connection.
+        // The producers' deduplication state is not kept: here, retries are handled per connection.
         if form >= 4 { try reader.skipSentBefore() }
         return stream
     }
@@ -69,7 +69,7 @@ extension RDBDecoder {
         try fill(edit.group, form)
     }
 
-    /// An entry that is pending, until it is known for whom.
+    /// A pending entry whose consumer has not been read yet.
     private struct Unowned {
         var id: StreamID
         var time: Int64
@@ -106,14 +106,14 @@ extension RDBDecoder {
                 owned += 1
             }
         }
-        // What consumers gave back: the others are to have it without waiting.
+        // Pending entries that consumers released, so that others can claim them without waiting.
         let released = form >= 5 ? try reader.count(bytesEach: 16) : 0
         if owned + released != pending.count { throw .invalidStream }
         if released > 0 { try release(released, pending, in: group) }
     }
 
-    /// Reads the IDs of pending entries that have no consumer. Here each has one, so they get one without a name, which is what XPENDING of
-    /// Redis shows for them, too.
+    /// Reads the IDs of pending entries without a consumer. Here every pending entry needs one, so they get a consumer with an
+    /// empty name, which is also what Redis's XPENDING shows for them.
     private func release(_ count: Int, _ pending: [Unowned], in group: StreamGroup) throws(RDBError) {
         let consumer = group.consumer(named: .empty) ?? group.addConsumer(named: .empty, seenTime: 0, activeTime: -1)
         for _ in 0..<count {

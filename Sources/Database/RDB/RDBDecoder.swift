@@ -7,13 +7,13 @@ package enum RDBValue {
     case collection(CollectionValue)
 }
 
-/// Makes values of the bytes of the RDB format. Every promise that the structures of this store rely on is checked on the way: whatever
-/// the bytes are, the result is a sound value or an error.
+/// Decodes RDB values. It checks every invariant that the data structures rely on, so any input gives either a valid value or an
+/// error.
 package struct RDBDecoder {
     let reader: RDBReader
-    /// Of the hashes of the tables that are made.
+    /// The hash seed for new tables.
     let seed: UInt64
-    /// When collections leave their small forms.
+    /// The limits of the compact encodings.
     let limits: CollectionLimits
     /// Whether it decodes for a log entry of release 85dbb67 (`FirstReleaseRules`), which corrected no counter of a stream.
     let isFirstRelease: Bool
@@ -55,7 +55,7 @@ package struct RDBDecoder {
         case .listQuicklist, .listQuicklist2:
             let nodes = try reader.count()
             for index in 0..<nodes {
-                // What came in several pieces is large, however little is left in it.
+                // A list that was stored in several nodes stays chunked, however small it is.
                 if index > 0 && list.count > 0 { list.prepare(forElements: 0, bytes: Int(Int32.max), limits: limits) }
                 try node(type, list)
             }

@@ -9,8 +9,7 @@ package struct RDBEncoder {
 
     /// An encoder at the end of `buffer`.
     ///
-    /// - Parameter keepsFieldDeadlines: whether a hash whose fields have deadlines is written with them, as Redis 7.4 does and nothing
-    ///   before it reads.
+    /// - Parameter keepsFieldDeadlines: whether to write hash field TTLs, which only Redis 7.4 and later can read.
     package init(_ buffer: ByteBuffer, keepsFieldDeadlines: Bool = true) {
         writer = RDBWriter(buffer)
         self.keepsFieldDeadlines = keepsFieldDeadlines
@@ -80,7 +79,7 @@ package struct RDBEncoder {
         }
         type(.sortedSet2)
         writer.length(set.count)
-        // From the largest to the smallest, as Redis does: whoever reads it appends at the front of a skip list.
+        // From largest to smallest, as Redis does, so that a reader always inserts at the front of its skip list.
         set.forEachReversed(from: set.count - 1) { member, score in
             writer.string(member)
             writer.buffer.append(integer: score.bitPattern)
@@ -88,7 +87,7 @@ package struct RDBEncoder {
         }
     }
 
-    /// A score as it stands in a listpack: an integer, or a text.
+    /// A score as a listpack element: an integer or text.
     private static func withElement(of score: Double, _ body: (PackedElement) -> Void) {
         if score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
             body(PackedElement(integer: Int64(score)))
@@ -114,7 +113,7 @@ package struct RDBEncoder {
 }
 
 extension RDBEncoder {
-    /// The soonest deadline of the fields that are shown.
+    /// The earliest expiry time of the unexpired fields.
     private func soonestShown(_ hash: HashValue) -> Int64? {
         if hash.soonestFieldDeadline == nil { return nil }
         var soonest: Int64?
@@ -130,7 +129,7 @@ extension RDBEncoder {
         writer.buffer.append(integer: soonest)
         writer.length(hash.count)
         hash.forEach { field, value in
-            // 0: none; otherwise how much later than the soonest, and one more.
+            // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one.
             let deadline = field.withBytes { hash.deadline(ofField: $0) }
             writer.number(deadline.map { UInt64($0 - soonest) + 1 } ?? 0)
             writer.string(field)
@@ -140,7 +139,7 @@ extension RDBEncoder {
 }
 
 extension ListValue {
-    /// Calls `body` with the packed pieces of the list, front to back.
+    /// Calls `body` with the list's chunks, front to back.
     func forEachChunk(_ body: (PackedList) -> Void) {
         if isPacked { return body(PackedList(page: page)) }
         var index = 0

@@ -1,6 +1,6 @@
 import Base
 
-// Sets whose members have deadlines (Redis 8.12). Members have none here, so a set is passed on without them; what is due is left out.
+// Sets with member TTLs (Redis 8.12). Coracle has no member TTLs, so it drops them and omits expired members.
 extension RDBFileReader {
     func takeMembers(_ key: inout Key) throws(RDBError) {
         let soonest = try reader.integer(Int64.self)
@@ -14,15 +14,15 @@ extension RDBFileReader {
         key.value = ownValue.view
         key.isValueInFile = false
         key.attributes.hadMemberDeadlines = true
-        // A set of which nothing is left is a key that is due.
+        // If all members have expired, so has the key.
         if count == 0 { key.attributes.deadline = soonest }
     }
 
-    /// Appends the members that are there; returns how many they are.
+    /// Appends the unexpired members; returns their number.
     private func listedMembers(_ soonest: Int64, to members: ByteBuffer) throws(RDBError) -> Int {
         var count = 0
         for _ in 0..<(try reader.count(bytesEach: 2)) {
-            // 0: none; otherwise how much later than the soonest, and one more.
+            // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one.
             let later = try reader.number()
             let start = reader.offset
             try reader.skipString()

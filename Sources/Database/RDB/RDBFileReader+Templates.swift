@@ -1,7 +1,7 @@
 import Base
 
-// Hashes that share the names of their fields (Redis 8.10): a file has the names once, and each hash their number. What is passed on has its
-// names with it, in the form of DUMP, so that nobody else needs to know the others.
+// Hash templates (Redis 8.10): a file stores shared field names once, and each hash refers to them by number. The reader inlines
+// the names, as DUMP does, so that each value is self-contained.
 extension RDBFileReader {
     /// Names of fields.
     struct HashTemplate {
@@ -10,7 +10,7 @@ extension RDBFileReader {
         var fields: ByteView
     }
 
-    /// Reads names of fields and keeps them.
+    /// Reads a template and stores it.
     mutating func template() throws(RDBError) {
         let number = try reader.number()
         let start = reader.offset
@@ -20,7 +20,7 @@ extension RDBFileReader {
         templates[number] = HashTemplate(count: count, fields: reader.slice(from: start, to: reader.offset))
     }
 
-    /// Reads the value of a key that refers to names, and puts them in front of it.
+    /// Reads a value that refers to a template, and prepends the field names.
     func resolveTemplate(_ key: inout Key) throws(RDBError) {
         var start = reader.offset
         let template: HashTemplate?

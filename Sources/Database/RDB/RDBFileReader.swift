@@ -1,17 +1,17 @@
 import Base
 import RESP
 
-/// Why a file is not an RDB file that can be read.
+/// Why an RDB file can't be read.
 package enum RDBFileError: Error, Equatable, Sendable {
-    /// It does not begin with the format's mark.
+    /// The magic bytes are wrong.
     case notAnRDBFile
     /// A version outside of what `RDBFormat` says.
     case unsupportedVersion(Int)
-    /// A value or what stands around it is damaged, at this offset; in a key of this name where one was begun.
+    /// The data at this offset is corrupt. `key` is the key being read, if any.
     case damaged(RDBError, offset: Int, key: [UInt8]? = nil)
     /// A kind of record that is not known, at this offset.
     case unknownRecord(UInt8, offset: Int)
-    /// The checksum at the end is not that of the bytes.
+    /// The checksum at the end does not match.
     case wrongChecksum
 
     /// One line for the operator.
@@ -34,7 +34,7 @@ package enum RDBFileError: Error, Equatable, Sendable {
         }
     }
 
-    /// A name from a file as plain text, whatever it is.
+    /// A name from a file, quoted and shortened for display.
     private static func quoted(_ name: [UInt8]) -> String {
         let text = ByteBuffer()
         name.withView { text.append(quoted: $0.slice(0, min($0.count, 100))) }
@@ -42,7 +42,7 @@ package enum RDBFileError: Error, Equatable, Sendable {
     }
 }
 
-/// Walks through an RDB file. Values are passed on as they stand there, to be sent to whoever makes them; only their lengths are checked.
+/// Iterates over an RDB file. It returns values undecoded, and checks only their lengths.
 package struct RDBFileReader {
     /// A key with what is known of it.
     package struct Key {
@@ -53,13 +53,13 @@ package struct RDBFileReader {
         package var value: ByteView
         /// Whether the value's bytes are the file's, and valid as long as it is.
         package var isValueInFile = true
-        /// Bytes of the value when its compressed strings are unfolded.
+        /// The size of the value with its strings decompressed.
         package var unfoldedBytes: Int
         package var database: Int
         package var attributes: Attributes
     }
 
-    /// What stands before a key.
+    /// The attributes that precede a key.
     package struct Attributes {
         /// Milliseconds since 1970.
         package var deadline: Int64?
@@ -67,15 +67,15 @@ package struct RDBFileReader {
         package var idleSeconds: UInt64?
         /// How often it was used, on Redis's logarithmic scale.
         package var frequency: UInt8?
-        /// Whether a module keeps something beside it.
+        /// Whether a module has attached data to the key.
         package var hasModuleData = false
-        /// Whether it is a set whose members had deadlines, which they have not here.
+        /// Whether it is a set whose member TTLs were dropped.
         package var hadMemberDeadlines = false
     }
 
-    /// What stands in a file.
+    /// One record of the file.
     package enum Record {
-        /// A fact about the file. Valid until the next record is read.
+        /// A metadata field of the file. Valid until the next record is read.
         case auxiliary(name: ByteView, value: ByteView)
         case key(Key)
         /// The source of a library of functions, valid until the next record is read; nil in the form of release candidates of Redis 7.0, where
@@ -83,13 +83,13 @@ package struct RDBFileReader {
         case function(source: ByteView?)
         /// What a module wrote besides its values.
         case moduleData(name: String)
-        /// Slots of a cluster that were on their way to the server when it wrote the file: their keys may not all be there.
+        /// Cluster slots that the server was importing when it wrote the file. Some of their keys may be missing.
         case slotImport
         /// The file's end, with its checksum compared.
         case end
     }
 
-    /// Bytes of mark and version.
+    /// The size of the magic and version.
     private static let headerBytes = 9
     /// The first version with a checksum.
     private static let checksumVersionMin = 5
@@ -99,13 +99,13 @@ package struct RDBFileReader {
     let view: ByteView
     let reader: RDBReader
     private var database = 0
-    /// Of the next key. Facts may stand between them and it.
+    /// The attributes of the next key. Auxiliary fields may come between them and the key.
     private var attributes = Attributes()
     /// Names of fields that keys refer to, by their number.
     var templates: [UInt64: HashTemplate] = [:]
     /// The value of a key that is passed on in another form than it has in the file.
     let ownValue = ByteBuffer()
-    /// In milliseconds since 1970: members of sets that are due by then are left out.
+    /// The current time in milliseconds since 1970. Set members that have expired by then are omitted.
     package var now = Int64.min
     private let comparesChecksum: Bool
 
@@ -134,7 +134,7 @@ package struct RDBFileReader {
 
     /// Bytes of the file that are read.
     package var offset: Int { reader.offset }
-    /// Bytes that are not read; after the end, those that stand behind it.
+    /// The number of unread bytes; after the end record, the trailing bytes.
     package var remaining: Int { reader.remaining }
 
     /// The next record.
@@ -174,13 +174,13 @@ package struct RDBFileReader {
         return key
     }
 
-    /// Reads what is no key; nil where there is nothing to say of it.
+    /// Reads a record other than a key; nil if there is nothing to report.
     private mutating func record(_ byte: UInt8, at start: Int) throws(RDBError) -> Record? {
         let isValkeys = RDBFormat.isValkeys(version)
         switch byte {
-        // Of Redis's commercial relative: when a key was last used, and its slot.
+        // From Redis's commercial edition: when a key was last used, and its slot.
         case 107 where !isValkeys, 121 where !isValkeys: _ = try reader.number()
-        // A key that is never to be evicted. There is no such mark here.
+        // Marks a key as never to be evicted. Coracle has no such flag.
         case 241 where !isValkeys: break
         case 242 where !isValkeys: try template()
         case 243 where isValkeys:
@@ -188,7 +188,7 @@ package struct RDBFileReader {
             try reader.skipNumbers(2 * (try reader.count(bytesEach: 2)))
             return .slotImport
         case 243:
-            // The classes of what modules keep beside a key: a name of four bytes, and the parts.
+            // Module metadata attached to a key. Each class has a four-byte name and its parts.
             for _ in 0..<(try reader.count(bytesEach: 5)) {
                 _ = try reader.bytes(4)
                 try reader.skipModuleParts()
@@ -206,7 +206,7 @@ package struct RDBFileReader {
         case 248: attributes.idleSeconds = try reader.number()
         case 249: attributes.frequency = try reader.byte()
         case 250: return .auxiliary(name: try reader.string(), value: try reader.string())
-        // How many keys a database has, and how many have deadlines.
+        // How many keys a database has, and how many have a TTL.
         case 251: try reader.skipNumbers(2)
         case 252: attributes.deadline = try reader.integer(Int64.self)
         // In seconds, as Redis before 2.6 has it.
@@ -225,7 +225,7 @@ package struct RDBFileReader {
 
     private func moduleData() throws(RDBError) -> Record {
         let name = RDBFileReader.moduleName(try reader.number())
-        // When it was written: a mark for a number, and the number. Then its parts.
+        // When it was written (an opcode and a number), then its parts.
         try reader.skipNumbers(2)
         try reader.skipModuleParts()
         return .moduleData(name: name)
@@ -235,7 +235,7 @@ package struct RDBFileReader {
     private func compareChecksum(end: Int) throws(RDBError) {
         let sum = try reader.integer(UInt64.self)
         if sum == 0 || !comparesChecksum { return }
-        // Told apart from damage by the caller.
+        // The caller turns this into `wrongChecksum`.
         if sum != CRC64.checksum(view.slice(0, end)) { throw .trailingBytes }
     }
 

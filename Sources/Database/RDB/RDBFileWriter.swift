@@ -1,16 +1,16 @@
 import Base
 
-/// Writes an RDB file of the version that Redis 7.0 and everything later reads. The bytes gather in `pending`; whoever owns the file takes
-/// them from there.
+/// Writes an RDB file of the version that Redis 7.0 and everything later reads. Output is buffered until the caller collects it
+/// with `take`.
 package struct RDBFileWriter {
     /// Bytes that are not yet taken.
     private let buffer = ByteBuffer(capacity: 1 << 16)
-    /// Of the bytes that are taken.
+    /// The checksum of the bytes taken so far.
     private var sum: UInt64 = 0
     private var database = -1
     private let writer: RDBWriter
 
-    /// Writes the file's head, with facts about it.
+    /// Writes the file header and the auxiliary fields in `facts`.
     package init(facts: [(name: String, value: String)]) {
         writer = RDBWriter(buffer)
         let digits = String(RDBFormat.versionWritten)
@@ -25,7 +25,7 @@ package struct RDBFileWriter {
     /// Bytes that wait to be taken.
     package var pendingBytes: Int { buffer.count }
 
-    /// Appends a library of functions. Those stand before the first key.
+    /// Appends a function library. Libraries must come before the first key.
     package func append(library source: ByteView) {
         check(database < 0, "a file has its libraries before its keys")
         buffer.append(byte: RDBFormat.library)
@@ -53,7 +53,7 @@ package struct RDBFileWriter {
         buffer.append(value.dropFirst(1))
     }
 
-    /// Hands out the bytes that wait, all of them.
+    /// Passes all buffered bytes to `body`.
     package mutating func take<Failure: Error>(_ body: (ByteView) throws(Failure) -> Void) throws(Failure) {
         sum = CRC64.checksum(buffer.view, continuing: sum)
         try body(buffer.view)

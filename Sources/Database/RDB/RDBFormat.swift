@@ -2,30 +2,31 @@ import Base
 
 // The RDB format: how Redis writes values in its files and in what DUMP returns.
 //
-// `RDBReader` takes numbers and strings from bytes that nobody vouches for; `ListpackReader`, `ZiplistReader`, `IntsetReader` and
+// `RDBReader` takes numbers and strings from untrusted bytes; `ListpackReader`, `ZiplistReader`, `IntsetReader` and
 // `ZipmapReader` take elements from the packed forms; `RDBDecoder` makes values of them and `RDBEncoder` writes values.
-// `DumpPayload` is the frame of DUMP and RESTORE, `RDBFileReader` and `RDBFileWriter` are for whole files. All of it is pure: bytes in,
-// bytes out. Nothing here traps on damaged input, reads past its end or takes much more memory than the input has.
+// `DumpPayload` is the frame of DUMP and RESTORE, `RDBFileReader` and `RDBFileWriter` are for whole files. All of it is pure:
+// bytes in, bytes out. Nothing here traps on damaged input, reads past its end or takes much more memory than the input has.
 //
-// Sources: the documentation of the RDB file format, rdb.h of Valkey 7.2 and 9 and of Redis 7.4 for the numbers, and what the servers write:
-// Redis 5.0, 6.2, 7.0 and 8.2, Valkey 8.1.
+// Sources: the documentation of the RDB file format, rdb.h of Valkey 7.2 and 9 and of Redis 7.4 for the numbers, and what the
+// servers write: Redis 5.0, 6.2, 7.0 and 8.2, Valkey 8.1.
 
 /// Numbers of the format.
 package enum RDBFormat {
-    /// The version that is written: the one of Redis 7.0, which 7.0, 7.2 and Valkey read.
+    /// The version that is written: that of Redis 7.0, which 7.0, 7.2 and Valkey read.
     package static let versionWritten: UInt16 = 10
-    /// The version of a value that has deadlines of fields: the one of Redis 7.4. Older servers refuse it, and lose nothing silently.
+    /// The version of a value with hash field TTLs: that of Redis 7.4. Older servers reject it instead of silently dropping the
+    /// TTLs.
     package static let versionWithFieldDeadlines: UInt16 = 12
     /// The versions that are read: those of Redis up to 8.12, and of Valkey up to 8.
     package static let versions = 1...17
-    /// Valkey's own, with which it leaves Redis's way: those of Valkey 9.
+    /// The versions of Valkey 9, whose format diverges from Redis's.
     package static let valkeyVersions = 80...81
     /// The longest string, compressed or not, in bytes (`proto-max-bulk-len`).
     package static let stringBytesMax = 512 << 20
-    /// What all compressed strings of one payload may unfold to together, in bytes: a small payload is not to take a server's memory.
+    /// The maximum total decompressed size of one payload's strings, so that a small payload can't exhaust memory.
     package static let expandedBytesMax = 512 << 20
 
-    /// What stands before the source of a library of functions, in files and in what FUNCTION DUMP returns.
+    /// The opcode before a function library's source, in files and in FUNCTION DUMP.
     package static let library: UInt8 = 245
 
     /// Whether a version is one of Valkey's own.
@@ -35,23 +36,23 @@ package enum RDBFormat {
     static func isRead(_ version: Int) -> Bool { versions.contains(version) || valkeyVersions.contains(version) }
 }
 
-/// Why bytes are not what the format allows.
+/// Why RDB data is invalid.
 package enum RDBError: Error, Equatable, Sendable {
     /// The bytes end in the middle of something.
     case truncated
-    /// A length stands where none can, or is larger than what follows.
+    /// A length is not allowed here, or exceeds the remaining input.
     case invalidLength
-    /// A string's encoding is unknown, or its compressed bytes do not unfold to the length they promise.
+    /// A string's encoding is unknown, or it does not decompress to its declared length.
     case invalidString
     /// A listpack, ziplist, intset or zipmap is damaged.
     case invalidPacking
     /// A member or field comes twice.
     case duplicate
-    /// A score is no number.
+    /// A score is not a number.
     case invalidScore
     /// A collection without elements.
     case empty
-    /// Bytes behind the value.
+    /// There are bytes after the value.
     case trailingBytes
     /// A type that is not known, or whose values can't be taken.
     case unsupportedType(UInt8)
@@ -59,9 +60,9 @@ package enum RDBError: Error, Equatable, Sendable {
     case tooLarge
     /// A stream's parts contradict one another.
     case invalidStream
-    /// The deadline of a field is none that can be.
+    /// A hash field's expiry time is out of range.
     case invalidDeadline
-    /// A hash refers to names of fields that are not there, or has another number of values.
+    /// A hash refers to a missing template, or has the wrong number of values for it.
     case invalidTemplate
 
     /// One line for the operator.

@@ -1,6 +1,6 @@
 import Base
 
-// Passing over values without making them: how a file is walked through.
+// Skipping values without decoding them, for iterating over a file.
 extension RDBReader {
     /// Passes over a value of this type. Lengths are checked, contents are not.
     package func skipValue(_ type: RDBType) throws(RDBError) {
@@ -125,8 +125,8 @@ extension RDBReader {
         if form >= 4 { try skipSentBefore() }
     }
 
-    /// Passes over what a stream knows of what producers have sent, so that they may send it again: how long and how much it remembers; for
-    /// each producer its name, and a name and an ID for each entry; and two counts.
+    /// Skips a stream's producer deduplication state: its duration and size limits; for each producer its name, and a name and an
+    /// ID for each entry; and two counts.
     func skipSentBefore() throws(RDBError) {
         try skipNumbers(2)
         let producers = try count(bytesEach: 2)
@@ -168,7 +168,7 @@ extension RDBReader {
         }
     }
 
-    /// Passes over what a module wrote: parts, each behind a number that says what it is, up to an end mark.
+    /// Skips a module's data: parts, each preceded by a type opcode, up to an end marker.
     package func skipModuleParts() throws(RDBError) {
         while true {
             switch try number() {

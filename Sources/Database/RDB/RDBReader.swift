@@ -1,20 +1,21 @@
 import Base
 
-/// Takes lengths, strings and numbers of the RDB format from bytes that nobody vouches for: what does not fit is an error.
+/// Reads RDB lengths, strings and numbers from untrusted bytes. Invalid input throws.
 package final class RDBReader {
     private var reader: ByteReader
-    /// Texts of integers and unfolded strings, in turn, so that two strings are valid at a time. Nil where none was needed yet.
+    /// Two buffers for integer texts and decompressed strings, used in turn so that two strings are valid at once. Allocated
+    /// lazily.
     private var scratch: (ByteBuffer?, ByteBuffer?) = (nil, nil)
-    /// Bytes that compressed strings have unfolded to so far.
+    /// The total size of the strings decompressed so far.
     private var expandedBytes = 0
     private let expandedBytesMax: Int
-    /// How much longer the compressed strings that were passed over say to be than they are here.
+    /// How many bytes the skipped compressed strings would gain when decompressed, by their declared sizes.
     private(set) var foldedBytes = 0
 
     /// Starts at the front of `view`, which must stay valid as long as the reader.
     ///
-    /// - Parameter expandedBytesMax: what compressed strings may unfold to together. That is for bytes which somebody else sent; who reads a
-    ///   file of their own has that much.
+    /// - Parameter expandedBytesMax: the maximum total decompressed size. The default protects against payloads from clients; a
+    ///   tool that reads its own file may raise it.
     package init(_ view: ByteView, expandedBytesMax: Int = RDBFormat.expandedBytesMax) {
         reader = ByteReader(view)
         self.expandedBytesMax = expandedBytesMax
@@ -37,11 +38,11 @@ package final class RDBReader {
         reader.offset = offset
     }
 
-    /// Asks for the bytes at an offset.
+    /// Prefetches the bytes at an offset.
     @inline(__always)
     func warm(_ offset: Int) { prefetch(reader.view.start + offset, lines: 1) }
 
-    /// Begins something new: what its strings may unfold to is counted from here.
+    /// Starts a new value, resetting the decompression counters.
     package func beginValue() { (expandedBytes, foldedBytes) = (0, 0) }
 
     /// The next byte.
@@ -85,7 +86,7 @@ package final class RDBReader {
         return value
     }
 
-    /// The next count of things that take at least `bytesEach` bytes each, so that no count is larger than what follows can hold.
+    /// Reads a count of elements of at least `bytesEach` bytes, and rejects one that the remaining input can't hold.
     package func count(bytesEach: Int = 1) throws(RDBError) -> Int {
         let value = try number()
         guard value <= UInt64(reader.remaining / bytesEach) else { throw .invalidLength }
@@ -127,7 +128,7 @@ package final class RDBReader {
         if count == 0 || expected == 0 { throw .invalidString }
         if expected > UInt64(min(RDBFormat.stringBytesMax, expandedBytesMax - expandedBytes)) { throw .tooLarge }
         let input = try bytes(Int(count))
-        // A count that nobody vouches for: no more room at once than the input can need.
+        // The declared size is untrusted, so bound the initial allocation by the input's size.
         let buffer = nextScratch(min(Int(expected), 64 * Int(count)))
         guard LZF.decompress(input, expected: Int(expected), into: buffer) else { throw .invalidString }
         expandedBytes += Int(expected)
@@ -148,7 +149,7 @@ package final class RDBReader {
             let expected = try number()
             guard count <= UInt64(reader.remaining) else { throw .truncated }
             _ = try bytes(Int(count))
-            // No more than so many bytes can stand for, whatever they say.
+            // Cap the declared size at the most that `count` bytes can expand to.
             foldedBytes += max(0, Int(min(expected, count * UInt64(LZF.expansionMax))) - Int(count))
         case .encoded: throw .invalidString
         }
@@ -161,7 +162,8 @@ package final class RDBReader {
         return score
     }
 
-    /// The next score as the old form has it: a length, and so many bytes of text; three lengths stand for NaN and the infinities.
+    /// The next score as the old form has it: a length, and that many bytes of text; three lengths stand for NaN and the
+    /// infinities.
     package func textScore() throws(RDBError) -> Double {
         switch try byte() {
         case 253: throw .invalidScore

@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-// Streams entry by entry: too large for one RESTORE they often are, as nobody trims them.
+// Rebuilds streams entry by entry. An untrimmed stream is often too large for one RESTORE.
 extension RDBRebuild {
-    /// Writes the commands that make a stream with all that others see of it; when its consumers were last seen is not among that.
+    /// Writes the commands that recreate a stream, except for the times at which its consumers were last seen.
     static func write(_ stream: StreamValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
         stream.entries.forEach { entry in
             writer.begin(3 + 2 * entry.fieldCount)
@@ -19,7 +19,7 @@ extension RDBRebuild {
         }
         let position = stream.position
         if stream.count == 0 {
-            // An entry that goes at once leaves the stream behind.
+            // Adding an entry with MAXLEN 0 creates an empty stream.
             writer.begin(7)
             writer.argument("XADD")
             writer.argument(key)

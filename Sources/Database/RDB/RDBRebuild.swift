@@ -1,14 +1,14 @@
 import Base
 import RESP
 
-/// Turns a value into commands that make it piece by piece: for values too large for one RESTORE.
+/// Turns a value that is too large for one RESTORE into commands that build it incrementally.
 package enum RDBRebuild {
     /// Bytes of one command's arguments, about.
     private static let commandBytes = 4 << 20
     /// Arguments of one command.
     private static let commandArguments = 8192
 
-    /// Gathers the arguments of one command and writes it when it is full.
+    /// Collects the arguments of one command and writes it when it is full.
     private struct Batch {
         let name: StaticString
         let key: ByteView
@@ -26,7 +26,7 @@ package enum RDBRebuild {
             bytes += 32
         }
 
-        /// Writes what has gathered when that is enough.
+        /// Writes the command if it is full, or `atEnd`.
         mutating func flush(atEnd: Bool = false, _ commandWritten: () -> Void) {
             if words.isEmpty || !atEnd && bytes < commandBytes && words.count < commandArguments { return }
             writer.begin(2 + words.count)
@@ -39,7 +39,7 @@ package enum RDBRebuild {
         }
     }
 
-    /// Whether values of this type can be made piece by piece.
+    /// Whether values of this type can be built incrementally.
     package static func canRebuild(_ type: RDBType) -> Bool { type.valueType != nil }
 
     /// Writes the commands.

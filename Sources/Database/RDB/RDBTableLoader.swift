@@ -2,9 +2,9 @@ import Base
 
 /// Reads the members of a large set, or the fields and values of a large hash, into a table.
 ///
-/// They come in any order. Putting them into a growing tree one by one would wait for memory at each of them; so they are read up to a
-/// million at a time, sorted by their hashes, and read again in that order. A tree that is empty is then built from left to right, and
-/// another gets neighbours one after the other. (What came twice is found as neighbours, too.)
+/// They come in any order, so inserting them one by one would cause a cache miss for each. Instead they are read up to a million
+/// at a time, sorted by their hashes, and read again in that order. An empty tree is then bulk-loaded, and a non-empty one gets
+/// its insertions in order. Sorting also makes duplicates adjacent.
 struct RDBTableLoader {
     private let reader: RDBReader
     private let seed: UInt64
@@ -21,7 +21,7 @@ struct RDBTableLoader {
         self.batchMax = batchMax
     }
 
-    /// Reads the next `count` entries. Their table, which the caller owns, and the bytes that it counts for them.
+    /// Reads `count` entries. Returns the table's root, which the caller owns, and its accounted size.
     func table(count: Int) throws(RDBError) -> (root: Page, bytes: Int) {
         let again = reader.again()
         var table = ByteStringTable(root: KeyedLeaf(hasValues: hasValues).page, seed: seed)
@@ -50,7 +50,7 @@ struct RDBTableLoader {
     /// The hashes of the next members, and where they are.
     private func hashes(_ count: Int) throws(RDBError) -> [SortedPlaces.Place] {
         var places: [SortedPlaces.Place] = []
-        // A count that nobody vouches for.
+        // The count is untrusted.
         places.reserveCapacity(min(count, 1 << 12))
         for _ in 0..<count {
             let offset = reader.offset
@@ -60,7 +60,7 @@ struct RDBTableLoader {
         return places
     }
 
-    /// How many places ahead are asked for.
+    /// The prefetch distance.
     private static let ahead = 8
 
     /// Calls `body` with each entry in the order of the places; an error ends it.

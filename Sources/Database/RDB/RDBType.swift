@@ -15,12 +15,12 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     case setIntset = 11
     case sortedSetZiplist = 12
     case hashZiplist = 13
-    /// Ziplists one behind the other.
+    /// A sequence of ziplists.
     case listQuicklist = 14
     case streamListpacks = 15
     case hashListpack = 16
     case sortedSetListpack = 17
-    /// Listpacks and bare elements one behind the other.
+    /// A sequence of listpacks and bare elements.
     case listQuicklist2 = 18
     case streamListpacks2 = 19
     case setListpack = 20
@@ -28,40 +28,40 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
 
     // From here on Redis and Valkey give the same numbers to different things.
 
-    /// With deadlines of fields, in release candidates of Redis 7.4: for each field its deadline or 0, field and value.
+    /// With field TTLs, in release candidates of Redis 7.4: for each field its expiry time or 0, field and value.
     case hashDeadlinesPreRelease = 22
-    /// The same as a listpack of field, value and deadline in turn.
+    /// The same as a listpack of field, value and expiry time in turn.
     case hashListpackDeadlinesPreRelease = 23
-    /// With deadlines of fields, from Redis 7.4 on: the soonest; then for each field what its own is later, field and value.
+    /// With field TTLs, since Redis 7.4: the earliest expiry time; then for each field its offset from that, field and value.
     case hashDeadlines = 24
-    /// The soonest deadline; then a listpack of field, value and deadline in turn.
+    /// The earliest expiry time; then a listpack of field, value and expiry time in turn.
     case hashListpackDeadlines = 25
-    /// With what producers have sent already, from Redis 8.6 on.
+    /// With the producers' deduplication state, since Redis 8.6.
     case streamListpacks4 = 26
-    /// With pending entries that their consumers gave back, from Redis 8.8 on.
+    /// With pending entries that their consumers released, since Redis 8.8.
     case streamListpacks5 = 27
     /// Sparse arrays, from Redis 8.8 on.
     case array = 28
     /// The names of the fields, then a listpack of a number that has no meaning here and the values; from Redis 8.10 on.
     case hashTemplateListpack = 29
-    /// In files alone: the listpack, whose number says which template has the names.
+    /// Only in files: a listpack whose first number selects the template.
     case hashTemplateListpackReference = 30
     /// The names of the fields, then the values; from Redis 8.10 on.
     case hashTemplate = 31
-    /// In files alone: the number of the template that has the names, then the values.
+    /// Only in files: the template's number, then the values.
     case hashTemplateReference = 32
     /// A bitmap in a compressed form, from Redis 8.12 on.
     case bitmap = 33
-    /// The soonest deadline of a member; then a listpack of member and deadline in turn. From Redis 8.12 on.
+    /// The earliest member expiry time; then a listpack of member and expiry time in turn. Since Redis 8.12.
     case setListpackDeadlines = 34
-    /// The soonest deadline; then for each member what its own is later, and the member.
+    /// The earliest expiry time; then for each member its offset from that, and the member.
     case setDeadlines = 35
-    /// When a rate has room again, from Redis 8.12 on.
+    /// The time at which a rate limiter has capacity again, since Redis 8.12.
     case rate = 36
-    /// A script that KeyDB runs now and then.
+    /// A script that KeyDB runs on a schedule.
     case keyDBSchedule = 64
 
-    /// With deadlines of fields, from Valkey 9.0 on: field, value and deadline in turn, -1 for none.
+    /// With field TTLs, since Valkey 9.0: field, value and expiry time (-1 for none) in turn.
     case valkeyHashDeadlines = 0x116
     /// Fields and values by path, from Valkey 9.2 on.
     case valkeyPathHash = 0x117
@@ -83,7 +83,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// The number in a file or payload.
     package var byte: UInt8 { UInt8(truncatingIfNeeded: rawValue) }
 
-    /// The version of a payload with a value of this type: the first whose servers read it, and not before the one that is written here.
+    /// The RDB version for a payload of this type: the first that supports it, but at least `RDBFormat.versionWritten`.
     package var version: UInt16 {
         switch self {
         case .setListpack, .streamListpacks3: 11

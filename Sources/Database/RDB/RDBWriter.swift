@@ -86,10 +86,10 @@ package struct RDBWriter {
         return true
     }
 
-    /// A string that is a listpack of entries that exist.
+    /// Writes already encoded entries as a listpack string.
     func listpack(_ list: PackedList) { listpack(list.entries, count: list.count) }
 
-    /// A string that is a listpack of some integers and behind them entries that exist.
+    /// Writes a listpack string of some integers followed by already encoded entries.
     func listpack(front: [Int], elements: ByteView) {
         let entries = ByteBuffer(capacity: 64)
         for value in front { RDBWriter.append(PackedElement(integer: Int64(value)), to: entries) }

@@ -1,7 +1,8 @@
 import Base
 
-/// Reads a zipmap, the packed form of hashes before Redis 2.6: count of pairs (one byte, 254 and more: unknown), then field and value in
-/// turn, each behind its length; a value's length is followed by the count of unused bytes behind it. At the end 0xFF.
+/// Reads a zipmap, the packed form of hashes before Redis 2.6: count of pairs (one byte, 254 and more: unknown), then field and
+/// value in turn, each preceded by its length; a value's length is followed by the count of unused bytes after the value. At the
+/// end 0xFF.
 struct ZipmapReader: PackedReader {
     private let view: ByteView
     private var offset = 1

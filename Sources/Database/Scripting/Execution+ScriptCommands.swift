@@ -1,15 +1,16 @@
 import Base
 import RESP
 
-/// The node on which a script runs as a read. Nobody else runs that script, so it may see what only this node knows.
+/// The node on which a script runs as a read. No other node runs that script, so it may see node-local information.
 package protocol ScriptNode: AnyObject {
     /// Answers a command that only reports (INFO, COMMAND, …); false for any other.
     func answerScript(_ command: Command, _ words: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool
 }
 
 extension Execution {
-    /// Finds the command that a script calls. A script can store an error's text, so it must see the table of its cluster's version,
-    /// also for commands that nodes answer by themselves and offer to clients at once. `ReleasedScriptTests` checks every name.
+    /// Finds the command that a script calls. A script can store an error's text, so it must see the table of its cluster's
+    /// version, even for node-local commands, which clients can use before the cluster version is raised. `ReleasedScriptTests`
+    /// checks every name.
     package func resolveForScript(_ words: Arguments) -> CommandResolution {
         if clusterVersion < .third, let kind = table.find(words[0])?.kind, kind == .cluster || kind == .sentinel {
             return Execution.beforeThirdVersion.resolve(words)

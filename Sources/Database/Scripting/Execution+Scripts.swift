@@ -1,26 +1,26 @@
 import Base
 import RESP
 
-/// The scripts that EVALSHA finds: system records of the kind `script`, so that every node has them, also after a restart. Their keys are
-/// `s` and the hash; their values:
+/// The script cache for EVALSHA. Scripts are system keys of kind `script`, so every node has them, even after a restart. A key is
+/// `s` followed by the hash, and its value is:
 ///
 ///     UInt8 1 for SCRIPT LOAD, 0 for EVAL | UInt64 sequence | the source
 ///
-/// What EVAL brought is forgotten when `evaluatedMax` newer ones came that way, or when the room is needed; what was loaded stays.
+/// A script cached by EVAL is evicted after `evaluatedMax` newer ones, or when the cache is full. One from SCRIPT LOAD stays.
 package struct ScriptShelf {
     static let evaluatedMax = 500
-    /// Of all sources.
+    /// The maximum total size of all sources.
     static let bytesMax = 64 << 20
     static let headBytes = 9
 
-    /// Those that EVAL brought, oldest first. One may be gone already, or loaded since.
+    /// The scripts cached by EVAL, oldest first. May include some that were since removed or loaded with SCRIPT LOAD.
     private(set) var evaluated = RingBuffer<(sequence: UInt64, hash: [UInt8])>()
     private(set) var evaluatedCount = 0
     private(set) var count = 0
     private(set) var byteCount = 0
-    /// Of those that were loaded.
+    /// The size of the scripts from SCRIPT LOAD.
     private(set) var loadedByteCount = 0
-    /// Libraries of functions and the bytes of their sources.
+    /// The number of function libraries and the size of their sources.
     package private(set) var libraryCount = 0
     package private(set) var libraryByteCount = 0
 
@@ -44,20 +44,20 @@ package struct ScriptShelf {
             "only what was kept is forgotten")
     }
 
-    /// Counts a library with a source of this size.
+    /// Accounts for an added library with a source of this size.
     package mutating func libraryCame(bytes: Int) {
         libraryCount += 1
         libraryByteCount += bytes
     }
 
-    /// Counts it no more.
+    /// Accounts for a removed library.
     package mutating func libraryWent(bytes: Int) {
         libraryCount -= 1
         libraryByteCount -= bytes
         check(libraryCount >= 0 && libraryByteCount >= 0, "only a library that was kept is forgotten")
     }
 
-    /// Forgets in which order all of them came that are gone.
+    /// Clears the eviction order, after all scripts were removed.
     mutating func dropAll() {
         check(count == 0 && byteCount == 0, "all scripts are forgotten")
         evaluated = RingBuffer()
@@ -67,13 +67,13 @@ package struct ScriptShelf {
 }
 
 extension Execution {
-    /// Whether the command at work was called by a script.
+    /// Whether a script called the running command.
     package var isInScript: Bool { scriptRunner?.callsCommands ?? false }
 
-    /// The source of a script that is kept.
+    /// The source of a cached script.
     package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptShelf.headBytes) }
 
-    /// Whether a command names a script or a function that is not there.
+    /// Whether a command names a script or function that does not exist.
     func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
         switch command.kind {
         case .evalSHA: SHA1.hash(digits: words[1]).flatMap(script) == nil
@@ -86,11 +86,11 @@ extension Execution {
 
     private func scriptKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "s")] + hash }
 
-    /// Keeps a script; returns what speaks against it.
+    /// Adds a script to the cache; returns an error if it does not fit.
     package func keepScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
         let known = scriptRecord(hash)
         if let known, !isLoaded || known[0] == 1 { return nil }
-        // What EVAL brought gives way below.
+        // Only loaded scripts count here: those cached by EVAL are evicted below.
         if isLoaded && scripts.loadedByteCount + source.count > ScriptShelf.bytesMax {
             return
                 "ERR the scripts would have more than \(ScriptShelf.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
@@ -120,7 +120,7 @@ extension Execution {
         scriptRunner?.forget(hash)
     }
 
-    /// Forgets all scripts.
+    /// Empties the script cache.
     package func forgetScripts() {
         var all: [[UInt8]] = []
         forEachRecord(.script) { key, _, _ in
@@ -131,7 +131,7 @@ extension Execution {
         scripts.dropAll()
     }
 
-    /// Makes the order anew, after a state was loaded.
+    /// Rebuilds the counters and the eviction order after a state was loaded.
     func indexScripts() {
         scripts = ScriptShelf()
         var found: [(sequence: UInt64, hash: [UInt8], bytes: Int, isLoaded: Bool)] = []

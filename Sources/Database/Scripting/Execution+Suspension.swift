@@ -1,19 +1,20 @@
 import Base
 
-/// What a script may take. The same on every node: with other limits, another run would end.
+/// Resource limits for scripts. They are replicated, because with different limits a script could fail on only some nodes.
 package struct ScriptLimits: Equatable {
-    /// Parameters of the cluster, with their smallest and largest values.
+    /// The replicated parameters and their ranges.
     static let parameters: [(name: StaticString, path: @Sendable (inout ScriptLimits, Int?) -> Int, range: ClosedRange<Int64>)] =
         [
             ("script-max-instructions", { access(&$0.instructions, $1) }, 10_000...1_000_000_000_000),
             ("script-max-bytes", { access(&$0.bytes, $1) }, 1 << 20...4 << 30),
         ]
 
-    /// What a state has that records nothing else.
+    /// The defaults for a state that stores no other values.
     package var instructions = 20_000_000
     package var bytes = 256 << 20
 
-    /// Version 3 begins. Scripts can be killed from now on, and one that is stopped halfway leaves its writes: the limit becomes a last resort.
+    /// Called when cluster version 3 begins. Scripts can now be killed, and one that hits the limit leaves partial writes, so the
+    /// limit becomes a last resort.
     mutating func raiseDefault() {
         if instructions >= ScriptLimits().instructions { instructions = max(instructions, 2_000_000_000) }
     }
@@ -24,20 +25,21 @@ package struct ScriptLimits: Equatable {
     }
 }
 
-// Scripts that stand still in the middle of their work (docs/internals/scripting.md). The process's stack is not kept: whoever calls something that
-// may run a script looks at `isSuspended` behind it, and leaves what is still to be done as a continuation.
+// Suspended scripts (docs/internals/scripting.md). The native stack is not saved. After any call that may run a script, the
+// caller must check `isSuspended` and register its remaining work with `whenOver`.
 extension Execution {
-    /// Has something done when the suspended script is over, behind what was said before.
+    /// Registers a continuation that runs when the suspended script finishes, after those registered earlier.
     package func whenOver(_ rest: @escaping () -> Void) { suspension.append(rest) }
 
-    /// Does the rest of a command now, or in the next slice where compiling has used this one up. It is then suspended with no script at work.
+    /// Runs the rest of a command now or, if compiling used up the time slice, in the next slice. In that case the command is
+    /// suspended with no script running.
     package func withinSlice(_ rest: @escaping () -> Void) {
         if scriptSlice > 0 { return rest() }
         suspend()
         whenOver(rest)
     }
 
-    /// Takes a step for each element, over as many slices as that needs, and then does the rest.
+    /// Calls `step` for each element, across as many time slices as needed, and then calls `rest`.
     package func inSlices<Element>(
         _ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void
     ) {
@@ -46,9 +48,9 @@ extension Execution {
         withinSlice(left.isEmpty ? rest : { [unowned self, left] in inSlices(left, step, then: rest) })
     }
 
-    /// Goes on with the suspended script, and when it is over with all that follows it, until there is another one that is suspended.
+    /// Resumes the suspended script. If it finishes, runs the continuations until one suspends again.
     ///
-    /// - Parameter willReply: called before the script replies, if it is over.
+    /// - Parameter willReply: called before the script replies, if it finishes.
     func goOn(_ willReply: () -> Void) {
         guard isSuspended, let scriptRunner else { unreachable("what goes on was suspended") }
         suspension.resume()
@@ -57,7 +59,7 @@ extension Execution {
         if !isSuspended { carryOutRest() }
     }
 
-    /// Ends the suspended script with an error, and goes on with all that follows it.
+    /// Aborts the suspended script with an error and runs the continuations.
     func endSuspended(_ willReply: () -> Void) {
         guard isSuspended, let scriptRunner else { unreachable("what is ended was suspended") }
         suspension.resume()
@@ -75,7 +77,7 @@ extension Execution {
         }
     }
 
-    /// Drops the suspended script with all that would follow it: nothing may be asked of the state any more.
+    /// Discards the suspended script and its continuations. The state is unusable afterwards.
     func dropSuspended() {
         if !isSuspended { return }
         if let scriptRunner, scriptRunner.isAtWork { scriptRunner.drop() }

@@ -1,6 +1,6 @@
 import Base
 
-/// SHA-1 (FIPS 180-4), the name that Redis gives to a script. Not for anything that somebody may want to forge.
+/// SHA-1 (FIPS 180-4), which Redis uses to name scripts. Not for security purposes.
 package enum SHA1 {
     /// Bytes of a hash.
     package static let byteCount = 20
@@ -63,7 +63,7 @@ package enum SHA1 {
         return digits
     }
 
-    /// The hash that hexadecimal digits of either case say; nil where they say none.
+    /// Parses a hash from hexadecimal digits of either case; nil if they are invalid.
     package static func hash(digits: ByteView) -> [UInt8]? {
         if digits.count != byteCount * 2 { return nil }
         var hash: [UInt8] = []

@@ -1,17 +1,17 @@
 import Base
 
-/// What a script or a function says of itself.
+/// The flags that a script or function declares.
 package struct ScriptFlags: OptionSet {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// Nothing in it may write.
+    /// The script may not write.
     package static let noWrites = ScriptFlags(rawValue: 1)
-    /// It runs although the data is over `maxmemory` or the disks are nearly full.
+    /// The script runs even if the data exceeds `maxmemory` or the disks are nearly full.
     static let allowOOM = ScriptFlags(rawValue: 2)
 
-    /// The names, in the order in which FUNCTION LIST has them. Those about stale data and slots mean nothing here: no node serves
-    /// stale data, and each has all slots.
+    /// The names, in the order that FUNCTION LIST shows. Those about stale data and slots have no effect: no node serves stale
+    /// data, and each has all slots.
     package static let names: [(flag: ScriptFlags, name: String)] = [
         (.noWrites, "no-writes"), (.allowOOM, "allow-oom"), (ScriptFlags(rawValue: 4), "allow-stale"),
         (ScriptFlags(rawValue: 8), "no-cluster"), (ScriptFlags(rawValue: 16), "allow-cross-slot-keys"),

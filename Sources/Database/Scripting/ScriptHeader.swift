@@ -1,17 +1,18 @@
 import Base
 import RESP
 
-/// The first line of a script, where it says what it is: `#!lua flags=no-writes`, or `#!lua name=library`.
+/// The shebang line of a script: `#!lua flags=no-writes` or `#!lua name=library`.
 package struct ScriptHeader {
-    /// Bytes of the line without its end, which stays, so that the other lines keep their numbers; 0 where there is none.
+    /// The length of the line, or 0 if there is none. It excludes the newline, which stays in the source to preserve line
+    /// numbers.
     package var byteCount = 0
     package var flags: ScriptFlags = []
-    /// Of a library of functions.
+    /// The name of a function library.
     package var name: [UInt8] = []
 
     package init() {}
 
-    /// Reads the line of a script for EVAL; returns what is wrong with it.
+    /// Parses the shebang of an EVAL script; returns an error message if it is invalid.
     package static func read(_ source: ByteView, into header: inout ScriptHeader, at version: ClusterVersion = .newest) -> String?
     {
         if !isThere(source) { return nil }
@@ -30,7 +31,7 @@ package struct ScriptHeader {
         return nil
     }
 
-    /// Reads the line of a library for FUNCTION LOAD; returns what is wrong with it.
+    /// Parses the shebang of a FUNCTION LOAD library; returns an error message if it is invalid.
     package static func readLibrary(_ source: ByteView, into header: inout ScriptHeader) -> String? {
         if !isThere(source) { return "ERR Missing library metadata" }
         guard let end = source.firstIndex(of: 0x0A) else { return "ERR Invalid library metadata" }
@@ -56,7 +57,7 @@ package struct ScriptHeader {
         source.count >= 2 && source[0] == UInt8(ascii: "#") && source[1] == UInt8(ascii: "!")
     }
 
-    /// Whether a library or function may be called so.
+    /// Whether this is a valid library or function name.
     package static func isName(_ name: [UInt8]) -> Bool {
         !name.isEmpty
             && name.allSatisfy {
@@ -67,7 +68,7 @@ package struct ScriptHeader {
             }
     }
 
-    /// The words of a line, one at least, which may be quoted as those of an inline command; nil where the quotes are not balanced.
+    /// Splits a line into at least one word, with the quoting of inline commands; nil if the quotes are unbalanced.
     private static func words(of line: ByteView) -> [String]? {
         let text = ByteBuffer(capacity: line.count + 1)
         text.append(line)

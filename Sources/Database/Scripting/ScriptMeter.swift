@@ -1,17 +1,19 @@
 /// Measures the commands that scripts call.
 @usableFromInline package struct ScriptMeter {
-    /// What the command at work has done beyond reading its arguments and writing its reply, in instructions. From version 3 on it counts
-    /// for stretches and the limit, so it comes from counts of keys, elements and bytes alone, never from how a node keeps them.
+    /// The running command's cost in instructions, beyond reading its arguments and writing its reply. Since cluster version 3 it
+    /// counts towards quotas and the limit. So it must derive only from counts of keys, elements and bytes, never from memory
+    /// layout.
     @usableFromInline package var work = 0
-    /// Whether the node's turn has taken long enough by its driver's clock. It only ends a slice, on which no result depends.
+    /// Whether the current event-loop iteration has run long by the node's clock. It only ends a time slice and never affects
+    /// results.
     package var isTurnLong: (() -> Bool)?
-    /// Called before anything is compiled or run: a single step of that may take long. No result depends on it either.
+    /// Called before compiling or running, where a single step may take long. It never affects results.
     package var willWork: (() -> Void)?
 
-    /// Counts elements that a search has passed.
+    /// Charges for elements that a search skipped.
     @inlinable package mutating func passed(elements: Int) { work &+= elements }
-    /// Counts bytes that were read or filled.
+    /// Charges for bytes that were read or filled.
     @inlinable package mutating func passed(bytes: Int) { work &+= bytes / 32 }
-    /// Counts elements that were hashed, matched, sorted or stored.
+    /// Charges for elements that were hashed, matched, sorted or stored.
     @inlinable package mutating func handled(elements: Int) { work &+= elements &* 16 }
 }

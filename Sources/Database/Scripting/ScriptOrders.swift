@@ -1,38 +1,39 @@
 import Base
 import RESP
 
-/// What the log says of a script that every node is carrying out: that it goes on, or that it ends (docs/internals/scripting.md).
+/// Replicated decisions ("orders") to continue or kill a script that every node is running (docs/internals/scripting.md).
 ///
-/// After each stretch of instructions the script stops until an order comes, which stands in the log behind the script's own entry. So no node
-/// goes beyond what the log has allowed, and all end it at the same instruction. Before version 3 of the cluster scripts go on up to their limit.
+/// After each instruction quota ("stretch"), the script pauses until an order appears in a later log entry. So no node runs
+/// further than the log allows, and all nodes kill the script at the same instruction. Before cluster version 3, scripts run up
+/// to their limit.
 package struct ScriptOrders {
     enum Order {
-        /// The script may take so many stretches from its beginning on.
+        /// The script may use this many quotas in total.
         case goOn(UInt64)
         case end
     }
 
-    /// What follows from the orders that were heard.
+    /// The effect of the orders received so far.
     package enum Outcome {
         case goesOn, ends, waits
     }
 
-    /// Instructions of a stretch. Nil where nobody brings orders: scripts go on up to their limit.
+    /// The instructions per quota. Nil if no orders will come; scripts then run up to their limit.
     var stretch: Int?
-    /// Number of the script at work among those of its entry.
+    /// The running script's number within its entry.
     private(set) var script: UInt64 = 0
-    /// How many stretches it may take.
+    /// How many quotas it may use.
     private(set) var stretches: UInt64 = 1
-    /// Instructions that it may take: all where it gets no orders.
+    /// How many instructions it may use; unlimited if it takes no orders.
     package private(set) var allowed = Int.max
-    /// Whether it stands at the end of them.
+    /// Whether it has used them up and waits for an order.
     package var isAwaited = false
-    /// The scripts that were ended last. The node's own.
+    /// The most recently killed scripts. Not replicated.
     private(set) var ended: [StateMachine.ScriptInLog] = []
     private static let endedMax = 16
-    /// Of the entry at work, in the order of the log, and not followed yet.
+    /// Unprocessed orders for the current entry, in log order.
     private var heard: [(script: UInt64, order: Order)] = []
-    /// The last entry that was looked at for them.
+    /// The last entry that was searched for orders.
     var heardThrough = LogIndex.zero
 
     mutating func entryBegins(_ index: LogIndex) {
@@ -41,7 +42,7 @@ package struct ScriptOrders {
         if !heard.isEmpty { heard.removeAll() }
     }
 
-    /// The next script of the log begins.
+    /// Called when the next logged script starts.
     package mutating func scriptBegins(_ version: ClusterVersion) {
         script += 1
         stretches = 1
@@ -64,7 +65,7 @@ package struct ScriptOrders {
 
     mutating func hear(_ order: Order, to script: UInt64) { heard.append((script, order)) }
 
-    /// Follows what was heard, up to where the script at work knows what to do. One that has written is not ended.
+    /// Processes orders until the running script can continue or must end. A script that has written ignores an order to end.
     package mutating func follow(used: Int, hasWritten: Bool, entry: LogIndex) -> Outcome {
         check(isAwaited, "who stands at the end of a stretch looks for orders")
         while let (number, order) = heard.first, number <= script {
@@ -89,26 +90,26 @@ package struct ScriptOrders {
 }
 
 extension StateMachine {
-    /// A script that every node carries out.
+    /// Identifies a script that every node executes.
     package struct ScriptInLog: Equatable {
-        /// Its entry, and its number among the scripts of that.
+        /// Its entry, and its number within that entry.
         package let entry: LogIndex
         package let number: UInt64
     }
 
-    /// Has scripts in the log stop after each stretch of instructions until there is an order (`hearOrders`). The same on every node.
+    /// Makes logged scripts pause for an order (`hearOrders`) after each `stretch` instructions. Must be the same on every node.
     package func awaitOrders(afterEach stretch: Int) {
         check(stretch > 0 && !isSuspended, "scripts get orders from their beginning on")
         execution.scriptOrders.stretch = stretch
     }
 
-    /// Lets scripts go on to their limit where nobody brings orders any more.
+    /// Lets scripts run up to their limit, when no more orders will come.
     package func dispenseWithOrders() { execution.scriptOrders.dispense() }
 
-    /// Whether the script at work stands still until there is an order.
+    /// Whether the running script is paused until an order arrives.
     package var awaitsOrder: Bool { isSuspended && open != nil && execution.scriptOrders.isAwaited }
 
-    /// Whether an order has ended a script, as far as this node remembers it.
+    /// Whether an order killed this script. Only recent scripts are remembered.
     package func hasEnded(_ script: ScriptInLog) -> Bool { execution.scriptOrders.ended.contains(script) }
 
     /// The suspended script, if it is in the log.
@@ -117,29 +118,29 @@ extension StateMachine {
         return ScriptInLog(entry: open.index, number: execution.scriptOrders.script)
     }
 
-    /// Whether orders decide how far the script at work goes.
+    /// Whether the running script is subject to orders.
     package var scriptTakesOrders: Bool { execution.scriptOrders.allowed < .max }
 
-    /// Whether the suspended script has carried out a command that may write.
+    /// Whether the suspended script has called a command that may write.
     package var scriptHasWritten: Bool { execution.scriptRunner?.hasWritten ?? false }
 
-    /// How many stretches the script at work should be allowed, so that it need not stand still; nil when there is time.
+    /// The number of quotas to grant the running script so that it need not pause; nil if it has enough for now.
     package var stretchesWanted: UInt64? {
         let orders = execution.scriptOrders
         guard scriptInLog != nil, let stretch = orders.stretch, let instructions = execution.scriptRunner?.instructions,
             orders.allowed < instructions.limit, instructions.used > orders.allowed - stretch / 2
         else { return nil }
-        // One instruction may take several of them.
+        // A single step of the script may use up several quotas.
         return max(orders.stretches + 1, UInt64(instructions.used / stretch) + 2)
     }
 
-    /// The last entry that was looked at for orders to the one at work.
+    /// The last entry that was searched for orders for the current entry.
     package var ordersHeardThrough: LogIndex {
         get { execution.scriptOrders.heardThrough }
         set { execution.scriptOrders.heardThrough = newValue }
     }
 
-    /// Looks for orders to the entry at work in one that stands behind it in the log. Those are looked at in their order, each once.
+    /// Searches a later entry for orders for the current entry. Pass later entries in log order, each once.
     package func hearOrders(in payload: ByteView) {
         guard let open else { unreachable("there are orders to an entry that is at work") }
         var reader = ByteReader(payload)

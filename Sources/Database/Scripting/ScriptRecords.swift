@@ -6,7 +6,7 @@ struct ScriptRecords: SystemTable {
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         if key.count < 2 { return false }
-        // A library that can't be loaded has no functions, whatever it says.
+        // Any library source is accepted: one that fails to load just has no functions.
         if key[0] == UInt8(ascii: "f") { return true }
         return key[0] == UInt8(ascii: "s") && value.count >= ScriptShelf.headBytes && value[0] <= 1
             && value.integer(at: 1, as: UInt64.self) <= state.changes

@@ -1,48 +1,48 @@
 import Base
 import RESP
 
-/// What the state machine asks of whatever runs its scripts and functions (`ScriptEngine` of the module `Scripting`).
+/// The interface through which the state machine runs scripts and functions (`ScriptEngine` in the module `Scripting`).
 package protocol ScriptRunner: AnyObject {
-    /// Compiles a source; false after the error was replied.
+    /// Compiles a source; returns false after replying with an error.
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool
-    /// Lets go of what was compiled.
+    /// Releases a compiled script.
     func forget(_ hash: [UInt8])
-    /// What a script says of itself, where EVALSHA has found it by these digits before.
+    /// The declared flags of a script, if EVALSHA has already found it by these digits.
     func flags(ofCalled digits: ByteView) -> ScriptFlags?
-    /// What a function says of itself; nil where there is none of this name.
+    /// The declared flags of a function; nil if it does not exist.
     func flags(ofFunction name: ByteView) -> ScriptFlags?
-    /// Loads the state's libraries unless that is done; returns how many functions they have.
+    /// Loads the state's libraries if they are not loaded yet; returns the number of functions.
     func loadFunctions() -> Int
-    /// Says whom scripts on the way of reads ask for what only their node knows.
+    /// Sets the node that answers node-local commands for scripts that run as reads.
     func letScriptsAsk(_ node: any ScriptNode)
 
-    /// Whether a run has begun and is not over.
+    /// Whether a script or function is running or suspended.
     var isAtWork: Bool { get }
-    /// Whether that is of a function.
+    /// Whether it is a function.
     var isFunctionAtWork: Bool { get }
-    /// The name of the function at work, or the hash of the script.
+    /// The running function's name, or the running script's hash.
     var nameAtWork: [UInt8]? { get }
-    /// Whether commands that are carried out now are a script's.
+    /// Whether the commands executing now were called by a script.
     var callsCommands: Bool { get }
-    /// Whether the run has called a command that writes.
+    /// Whether the script has called a write command.
     var hasWritten: Bool { get }
-    /// What the run has taken, and what it may.
+    /// The instructions that the script has used, and its limit.
     var instructions: (used: Int, limit: Int) { get }
-    /// Goes on with the suspended run; calls `willReply` before it replies.
+    /// Resumes the suspended script; calls `willReply` before it replies.
     func goOn(_ execution: Execution, _ willReply: () -> Void)
-    /// Ends it with an error.
+    /// Aborts the suspended script with an error.
     func endForUser(_ execution: Execution, _ willReply: () -> Void)
-    /// Gives it up without a reply.
+    /// Discards the suspended script without a reply.
     func drop()
 
-    /// Runs that have begun.
+    /// The number of scripts and functions started.
     var runCount: UInt64 { get }
-    /// Its memory.
+    /// The runner's memory use.
     var bytesUsed: Int { get }
 }
 
 extension Execution {
-    /// The runner, for something that may take long. A store without scripts never has one.
+    /// Returns the runner before possibly slow work. It is created on first use, so a store without scripts never has one.
     package func runnerForWork() -> any ScriptRunner {
         scriptMeter.willWork?()
         if let scriptRunner { return scriptRunner }

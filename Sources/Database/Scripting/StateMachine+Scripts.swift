@@ -1,37 +1,39 @@
 import Base
 import RESP
 
-// What nodes ask of scripts and functions.
+// Queries about scripts and functions, for the node.
 extension StateMachine {
-    /// Whether a command runs a script or a function that says of itself that it writes nothing, or only keeps a script: whoever holds
-    /// writes up need not hold it. One that isn't known here may be a moment later.
+    /// Whether a command only loads a script, or runs a script or function declared `no-writes`. A write pause need not hold it.
+    /// An unknown script counts as writing, because it may be loaded a moment later.
     package func changesNoData(_ command: Command, _ arguments: Arguments) -> Bool {
         if !command.categories.contains(.scripting) { return false }
         return command.kind == .scriptLoad || command.runsScript && flags(command, arguments)?.contains(.noWrites) == true
     }
 
-    /// Whether a command about scripts is refused while disks are short of room. What a script does is not known before, unless it says so.
+    /// Whether a scripting command must be refused while disk space is low. A script may grow the data unless its flags say
+    /// otherwise.
     package func scriptMayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
         if !command.runsScript { return command.kind == .scriptLoad }
         return flags(command, arguments)?.isDisjoint(with: [.noWrites, .allowOOM]) ?? true
     }
 
-    /// Whether a command that `runsScript` is known to need the log. Of one that is not known here, `route` tells when the state is up to date.
+    /// Whether a command that `runsScript` is known to need the log. For an unknown script, `route` decides once the state is
+    /// current.
     package func scriptMayWrite(_ command: Command, _ arguments: Arguments) -> Bool {
         flags(command, arguments)?.contains(.noWrites) == false
     }
 
-    /// What becomes of a script that has waited for a read index.
+    /// Where a script runs after it has waited for a read index.
     package enum ScriptRoute {
-        /// It runs on this node alone, or is not found.
+        /// It runs only on this node, or is not found.
         case read
-        /// Likewise, when all nodes have its source for EVALSHA (`Notice.scriptOffered`).
+        /// It runs only on this node, after its source is replicated for EVALSHA (`Notice.scriptOffered`).
         case readWhenKept
         /// It goes through the log after all.
         case log
     }
 
-    /// The route of a command that `runsScript`, by the state as it is.
+    /// The route of a command that `runsScript`, given the current state.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
         guard command.kind == .eval, let keys = parseInteger(arguments[2]),
@@ -40,7 +42,7 @@ extension StateMachine {
         return clusterVersion >= .third ? .readWhenKept : .log
     }
 
-    /// What the script of a command that `runsScript` says of itself; nil where it is not known.
+    /// The declared flags of the command's script or function; nil if it is unknown.
     private func flags(_ command: Command, _ arguments: Arguments) -> ScriptFlags? {
         if command.flags.contains(.readonly) { return .noWrites }
         let word = arguments[1]
@@ -59,7 +61,7 @@ extension StateMachine {
         return ScriptHeader.read(source, into: &header) == nil ? header.flags : []
     }
 
-    /// `Notice.scriptOffered`: keeps a source as EVAL does, if it compiles.
+    /// `Notice.scriptOffered`: caches a source as EVAL does, if it compiles.
     func takeOfferedScript() {
         guard clusterVersion >= .third, arguments.count == 2 else { return }
         let (source, nobody) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
@@ -69,10 +71,10 @@ extension StateMachine {
         execution.withinSlice {}
     }
 
-    /// Says whom scripts on the way of reads ask for what only their node knows.
+    /// Sets the node that answers node-local commands for scripts that run as reads.
     package func letScriptsAsk(_ node: any ScriptNode) { execution.runnerForWork().letScriptsAsk(node) }
 
-    /// Loads the libraries of a state that was read. That can't pause, so a node does it before it may lead.
+    /// Loads the function libraries of a loaded state. This can't be suspended, so a node does it before it may become leader.
     package func loadLibraries() {
         if execution.scripts.libraryCount > 0 { _ = execution.runnerForWork().loadFunctions() }
     }
@@ -80,7 +82,7 @@ extension StateMachine {
     /// Whether a script is suspended, and not just a command that has compiled something.
     package var isScriptSuspended: Bool { isSuspended && execution.scriptRunner?.isAtWork == true }
 
-    /// What INFO tells of scripts and functions.
+    /// The INFO fields for scripts and functions.
     package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
         let shelf = execution.scripts
         let functions = shelf.libraryCount == 0 ? 0 : execution.runnerForWork().loadFunctions()

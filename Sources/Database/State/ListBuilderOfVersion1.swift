@@ -1,28 +1,29 @@
 import Base
 
-/// Puts a chunked list of format version 1 together.
+/// Loads a chunked list from state format version 1.
 ///
-/// That version left nodes out. The tree of a list whose first element was larger than a chunk began with an empty chunk, and the encoder
-/// wrote the nodes above a chunk only where the way to it takes the first child everywhere: so the uppermost nodes on the way to the
-/// first element are missing, all of them or some, and with them the place where the list ends. All elements are there, and so are
-/// the nodes of later branches. What stands at a place is therefore told by what fits there: a chunk says how many bytes its elements
-/// take, and what follows a list is known, too. Where several things fit, the chunks behind them decide; the digest of the whole state
-/// has the last word.
+/// The version 1 encoder omitted some tree nodes. It wrote the nodes above a chunk only if the path to the chunk took the first
+/// child at every level. But a list whose first element was larger than a chunk began with an empty chunk. So some or all of the
+/// top nodes on the path to the first element are missing, and with them the information where the list ends. All elements are
+/// present, as are the nodes of later branches.
+///
+/// The builder therefore tries each interpretation and keeps the one that parses: a chunk declares its size in bytes, and what
+/// may follow a list is known. If several fit, it looks further ahead. The digest of the whole state is the final check.
 final class ListBuilderOfVersion1: ListBuilder {
     private unowned let loader: StateLoader
-    /// Whether what comes next is known: the nodes on the way are those of the file, or the way was chosen.
+    /// Whether the path to the next chunk is known, either from the file or from `way(from:)`.
     private var isChosen = false
 
-    /// Children of a node that the file lacks.
+    /// The child count of a node that the file omits.
     private static let unknown = Int.max
-    /// Chunks, and entries behind the list, that are looked at before one of several ways that fit is taken, at most.
+    /// The maximum lookahead, in chunks and keys after the list, before the first interpretation that fits is chosen.
     private static let aheadMax = 16
-    /// Chunks that are looked at for one decision, so that no bytes take long.
+    /// The maximum number of chunks examined for one decision, which bounds the time for any input.
     private static let looksMax = 500
     private var looks = 0
-    /// More is in a chunk only where it has one element.
+    /// Only a chunk with a single element can be larger.
     private static let chunkBytesMax = 1 << 16
-    /// So many elements that take exactly the bytes they are said to take are a chunk and not the head of an entry.
+    /// If this many elements have exactly the declared size, they are certainly a chunk and not the header of a key.
     private static let certainCount: UInt64 = 128
 
     init(_ loader: StateLoader, seed: UInt64, keeps: Bool) {
@@ -46,7 +47,7 @@ final class ListBuilderOfVersion1: ListBuilder {
         return isDone
     }
 
-    /// Ends the nodes below the first `depth` ones; the list where that is all of them.
+    /// Closes the open nodes below the first `depth`. Returns true if that completes the list.
     private func end(downTo depth: Int) -> Bool {
         while nodes.count > depth, let (ended, _) = nodes.popLast() {
             guard let (node, left) = nodes.popLast() else {
@@ -61,11 +62,11 @@ final class ListBuilderOfVersion1: ListBuilder {
 
     // MARK: choosing
 
-    /// How many of the nodes on the way stay open for the next chunk. At the beginning: how many of the uppermost ones the file lacks.
+    /// Decides how many nodes of the current path stay open for the next chunk. At the start: how many top nodes the file omits.
     private func way(from reader: StateReader) throws(StateHalt) -> Int {
         let isBeginning = nodes.isEmpty
         let open = [Int](repeating: ListBuilderOfVersion1.unknown, count: isBeginning ? height : nodes.count)
-        // What is whole, or what is near, is likelier.
+        // Try the likeliest first: no omitted nodes at the start, and later the nearest open node.
         var ways = isBeginning ? Array(0...open.count) : Array((0...open.count).reversed())
         if !isBeginning && nodes[nodes.count - 1].node.count >= CountedNode.childrenMax { ways.removeFirst() }
         var ahead = 1
@@ -97,8 +98,8 @@ final class ListBuilderOfVersion1: ListBuilder {
         }
     }
 
-    /// Makes sure that `ahead` chunks can follow, or the list's end and other entries. The first one is below the first `depth` of the open
-    /// nodes, of which `open` has the children that are to come.
+    /// Throws unless the input can continue with `ahead` chunks, or with the list's end and further keys. The first chunk is
+    /// below the first `depth` open nodes; `open` holds the remaining child count of each.
     private func look(_ reader: StateReader, _ open: [Int], _ depth: Int, ahead: Int) throws(StateHalt) {
         looks += 1
         if looks > ListBuilderOfVersion1.looksMax { return }
@@ -135,8 +136,7 @@ final class ListBuilderOfVersion1: ListBuilder {
         throw missing ?? .bad("a list goes on with neither a chunk nor a node")
     }
 
-    /// Reads over a chunk whose elements take the bytes that it says. True where nothing else can look like it, and then not all of it
-    /// need be there.
+    /// Skips a chunk and verifies its declared size. Returns true if it is certainly a chunk, possibly before reading all of it.
     private func skipChunk(_ reader: inout StateReader) throws(StateHalt) -> Bool {
         let count = try reader.shortestNumber()
         let bytes = try reader.shortestNumber()
@@ -151,7 +151,7 @@ final class ListBuilderOfVersion1: ListBuilder {
             if length & 1 == 0 {
                 let body = PackedEntry.bodyBytes(ofCount: Int(min(length >> 1, bytes)))
                 left -= body + PackedEntry.backBytes(body)
-                // Longer than any number of children: no node looks like it.
+                // The size exceeds any child count, so this can't be a node.
                 if count == 1 && left == 0 && bytes > UInt64(CountedNode.childrenMax) { return true }
                 if left < 0 { throw .bad("a chunk has other bytes than it says") }
             }

@@ -25,7 +25,7 @@ final class LongStringBuilder: ValueBuilder {
         return offset == entry.lengthField
     }
 
-    /// Gives up the entry when it is complete.
+    /// Transfers ownership of the completed entry to the caller.
     func takeEntry() -> StoredKey? {
         defer { entry = nil }
         return entry

@@ -1,32 +1,33 @@
 import Base
 
-/// The records of a group's state that are open, and what the command at work may be about to change under them.
+/// The open point-in-time views (`StateRecord`) of a state, and the copy-on-write that keeps them consistent.
 ///
-/// The keyspaces tell it of every change before it happens (`preserve`), and of every collection that a command opens to change it
-/// in place (`announce`). What an open record still needs is handed to it then. A collection is announced before it is known whether it
-/// will change: it is remembered as it is, which costs one count on its root, and dropped at the command's end when it did not.
+/// A keyspace calls `preserve` before it changes a key, and `announce` when a command opens a collection that it may change in
+/// place. Any view that still needs the old value then gets it. At `announce` it is not yet known whether the collection will
+/// change. So a copy is kept, which costs one reference count on the root page, and dropped at the end of the command if nothing
+/// changed.
 final class OpenRecords {
-    /// Records that may be open at once.
+    /// The maximum number of views open at once.
     static let recordsMax = 8
 
-    /// A collection that the command at work may change.
+    /// A collection that the running command may change.
     private struct Announced {
         let entry: StoredKey
         let keyspace: Unmanaged<Keyspace>
-        /// The value as it is before.
+        /// The value before the command.
         let before: CollectionValue
     }
 
-    /// Not counted: a record takes itself off this list at its end.
+    /// Not retained: a view removes itself from this list when it closes.
     private var list: [Unmanaged<StateRecord>] = []
     private var announced: [Announced] = []
-    /// Bytes of dropped tables that records still walk through.
+    /// The size of flushed tables that views still have to scan.
     fileprivate(set) var droppedBytes = 0
 
-    /// Records that are open.
+    /// The number of open views.
     var count: Int { list.count }
 
-    /// Bytes that exist only because records are open.
+    /// Memory that is held only because views are open.
     var heldBytes: Int { list.reduce(droppedBytes) { $0 + $1._withUnsafeGuaranteedRef { $0.pendingBytes } } }
 
     func add(_ record: StateRecord) {
@@ -48,23 +49,23 @@ final class OpenRecords {
         }
     }
 
-    // MARK: what the keyspaces say
+    // MARK: calls from the keyspaces
 
-    /// Remembers a collection as it is, where a record needs it.
+    /// Keeps a copy of a collection if a view still needs it.
     @inline(never)
     func announce(_ entry: StoredKey, _ value: CollectionValue, in keyspace: Keyspace) {
         if announced.contains(where: { $0.entry.pointer == entry.pointer }) || !isNeeded(entry, of: keyspace) { return }
         announced.append(Announced(entry: entry, keyspace: Unmanaged.passUnretained(keyspace), before: value.copy()))
     }
 
-    /// Hands out an announced collection, whose entry has changed and still has its old version.
+    /// Gives the views the old value of an announced collection that has changed. The entry must still have its old version.
     @inline(never)
     func changed(_ entry: StoredKey, in keyspace: Keyspace) {
         if handOutAnnounced(entry, in: keyspace) { return }
         check(!isNeeded(entry, of: keyspace), "a change in place of what a record needs is announced")
     }
 
-    /// Hands out an entry that is about to change or go. True where the records took over its allocation.
+    /// Gives the views a key that is about to be changed or deleted. Returns true if they took ownership of its allocation.
     @inline(never)
     func preserve(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         if !entry.isString {
@@ -96,7 +97,7 @@ final class OpenRecords {
         return isNeeded(entry, of: keyspace) || list.contains { $0._withUnsafeGuaranteedRef { $0.isReading(entry) } }
     }
 
-    /// Ends a command: drops what was announced and did not change.
+    /// Ends a command: drops the copies of announced collections that did not change.
     @inline(__always)
     func endCommand() { if !announced.isEmpty { dropAnnounced() } }
 
@@ -104,8 +105,8 @@ final class OpenRecords {
     private func dropAnnounced() {
         while let last = announced.popLast() {
             let keyspace = last.keyspace._withUnsafeGuaranteedRef { $0 }
-            // An encoding may change without a change of the content (SADD of members that are there, with many arguments). Then it is
-            // handed out though the version stays.
+            // The encoding can change while the content does not, as in an SADD of many existing members. The views then need the
+            // old value although the version is unchanged.
             if last.before.sharesContent(with: keyspace.open(last.entry)) { continue }
             let hash = keyspace.hashOf(last.entry.key)
             for record in list {
@@ -118,7 +119,7 @@ final class OpenRecords {
         }
     }
 
-    /// Gives a table that was dropped as a whole to the records that have not walked through it.
+    /// Gives a flushed database's table to the views that have not finished scanning it.
     func takeOver(_ table: DroppedTable, of keyspace: Keyspace) {
         check(announced.isEmpty, "a command that drops a database opens nothing in it")
         for record in list {
@@ -130,14 +131,14 @@ final class OpenRecords {
         }
     }
 
-    // MARK: parts
+    // MARK: helpers
 
     private func isNeeded(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
         let hash = keyspace.hashOf(entry.key)
         return list.contains { $0._withUnsafeGuaranteedRef { $0.needs(entry, hash: hash, of: keyspace) } }
     }
 
-    /// False where the entry was not announced.
+    /// Gives the views the copy made by `announce`; false if there is none.
     private func handOutAnnounced(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
         guard let place = announced.lastIndex(where: { $0.entry.pointer == entry.pointer }) else { return false }
         handOut(entry, before: announced.remove(at: place).before, in: keyspace)
@@ -154,14 +155,14 @@ final class OpenRecords {
     }
 }
 
-/// The table of a database that was flushed while a record had still to walk through it. When the last record lets go of it, it is freed in
-/// steps.
+/// The table of a database that was flushed while a view still had to scan it. When the last view releases it, it moves to the
+/// lazy-free queue.
 final class DroppedTable {
     let directory: UnsafeMutablePointer<UInt64>
     let depth: Int
     let bytes: Int
     private let graveyard: Graveyard
-    /// Who counts its bytes meanwhile.
+    /// Accounts for the table's memory until then.
     var owner: OpenRecords?
 
     init(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int, graveyard: Graveyard) {
@@ -177,7 +178,7 @@ final class DroppedTable {
     }
 }
 
-/// The allocation of a long string that is not in its keyspace any more. Freed with the last record that needs it.
+/// A long string that has left its keyspace. It is freed when the last view that needs it releases it.
 final class PinnedString {
     let entry: StoredKey
 

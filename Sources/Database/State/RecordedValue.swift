@@ -1,9 +1,9 @@
 import Base
 
-/// An entry of a recorded state whose value is encoded in slices.
+/// A key of a point-in-time view whose value is large enough to be encoded incrementally.
 final class RecordedValue {
     enum Content {
-        /// A long string that is where it was; who changes it hands it over first.
+        /// A long string that is still in its keyspace. A command that changes it first turns it into `pinned`.
         case reading(StoredKey)
         /// A long string that has left its keyspace.
         case pinned(PinnedString)
@@ -11,14 +11,14 @@ final class RecordedValue {
         case collection(CollectionValue)
     }
 
-    /// Its database's number in the recorded state.
+    /// The key's database at the time of the view.
     let database: Int
-    /// What stands in front of the value.
+    /// The encoded header that precedes the value.
     let head: ByteBuffer
-    /// Of what stands in front of the value.
+    /// The digest of the header.
     var digest: Digest
     var content: Content
-    /// Bytes that are kept because of it.
+    /// Memory that is held only for this value.
     var bytes: Int
     var isBegun = false
     var encoder: ValueEncoder
@@ -32,7 +32,7 @@ final class RecordedValue {
         self.encoder = encoder
     }
 
-    /// Goes on with the value until it is done (true) or `output` has `limit` bytes.
+    /// Continues encoding until the value is complete (returns true) or `output` has `limit` bytes.
     func run(into output: ByteBuffer, limit: Int) -> Bool {
         switch content {
         case .reading(let entry): encoder.run(entry.bytes, into: output, limit: limit)
@@ -41,7 +41,7 @@ final class RecordedValue {
         }
     }
 
-    /// Lets go of a large collection in steps: the pages may be nobody else's by now.
+    /// Moves a collection to the lazy-free queue, since this may be the last reference to its pages.
     func bury(in graveyard: Graveyard) {
         if case .collection(let value) = content { graveyard.bury(value) }
     }

@@ -1,41 +1,44 @@
 import Base
 
-// The format of a recorded state: what a state file and a part of a distributed snapshot carry. Little-endian; "number" is LEB128, "signed" a
-// zigzag number.
+// The format of a serialized state, used in state files and in each node's part of a distributed snapshot. Little-endian;
+// "number" is LEB128, "signed" a zigzag number.
 //
 //     stream   magic (8 bytes), version (UInt32), blocks
-//     block    count (UInt32), so many bytes, their hash under the block's number (UInt64)
+//     block    count (UInt32), that many bytes, their hash seeded with the block's number (UInt64)
 //
-// The bytes of all blocks, one behind the other, are items. An item may go on in the next block.
+// The concatenated contents of the blocks are a sequence of items. An item may span blocks.
 //
-//     head     0x01, seed (UInt64), time, applied index, applied term, count of changes, whether keys expire (byte), parameters: count, each
-//              its name and value; sessions: count, each node, incarnation, last number; commands of which some pieces are applied:
-//              count, each node, bytes of the whole, bytes that are there, digest (two UInt64); databases and the keyspace of the system
-//              records: count, each the number of its keys
-//     piece    0x04, node, bytes: the next ones of its command, up to those that are there
-//     select   0x02, database: of the entries that follow
-//     entry    0x80 + type + 8 where there is a deadline + form * 16, changes since its version, (signed deadline - time in ms,) key,
+//     head     0x01, seed (UInt64), time, applied index, applied term, change counter, whether keys expire (byte);
+//              parameters: count, each its name and value;
+//              sessions: count, each its node, incarnation and last item number;
+//              partly applied large commands: count, each its node, total size, bytes received and digest (two UInt64);
+//              keyspaces (the databases, then the system keys): count, each its number of keys
+//     piece    0x04, node, bytes: the next bytes of that node's partly applied command
+//     select   0x02, database of the entries that follow
+//     entry    0x80 + type + 8 if it has a TTL + form * 16, changes since its version, (signed expiry time - time in ms,) key,
 //              value
 //     end      0x03, number of keys, digest (two UInt64)
 //
-// Entries come in no order, each key once. Bytes are a count and the bytes. Elements of collections are bytes (count * 2) or integers (odd);
-// see `ValueEncoder` for the values. What is in here is content and what is left of history: forms that OBJECT ENCODING shows, chunks
-// of lists, nodes of streams. How the table, its subtables or the trees of tables lie in memory is not, and neither are access times.
+// Each key has one entry, in no particular order. "Bytes" means a length followed by the data. Elements of collections are bytes
+// (count * 2) or integers (odd); see `ValueEncoder` for the values. Besides the content, the format stores the history-dependent
+// layout that clients can observe: encodings (OBJECT ENCODING), list chunks and stream nodes. It does not store access times or
+// the memory layout of hash tables and trees.
 package enum StateFormat {
     static let magic: StaticString = "CORACLE\n"
-    /// Counted up with every change. Version 1 left out nodes of some lists (`ListBuilderOfVersion1`); version 2 had no system records.
+    /// Incremented with every format change. Version 1 omitted some list nodes (`ListBuilderOfVersion1`); version 2 had no system
+    /// keys.
     static let version: UInt32 = 3
-    /// What can be read: everything that a release has written.
+    /// The readable versions: every one that a release has written.
     static let versionsRead: ClosedRange<UInt32> = 1...version
-    /// Bytes in front of the first block.
+    /// The size of the magic and version before the first block.
     package static let prefixBytes = 12
-    /// Bytes of a block, about: what is encoded between two looks at the budget may go over it.
+    /// The target size of a block. The encoder checks it only between steps, so a block may be larger.
     static let blockBytes = 1 << 16
-    /// In front of what a block carries: its count.
+    /// The size of a block's length field.
     package static let blockHeaderBytes = 4
-    /// Behind it: its hash.
+    /// The size of a block's hash.
     package static let blockTrailerBytes = 8
-    /// The longest block: no command can make a longer one, whatever its key.
+    /// The maximum block size. No key that a command can create needs a longer block.
     static let blockBytesMax = 1 << 30
 
     static let headItem: UInt8 = 0x01
@@ -45,14 +48,14 @@ package enum StateFormat {
     static let entryItem: UInt8 = 0x80
     static let deadlineBit: UInt8 = 8
 
-    /// The hash behind a block.
+    /// The hash that follows a block.
     package static func hash(_ block: ByteView, number: UInt64) -> UInt64 { Base.hash(block, seed: number ^ 0x53_7461_7465) }
 
     static func zigzag(_ value: Int64) -> UInt64 { UInt64(bitPattern: value << 1 ^ value >> 63) }
     static func unzigzag(_ value: UInt64) -> Int64 { Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1) }
 }
 
-/// How a value is kept; OBJECT ENCODING shows most of it. Raw values are part of the format.
+/// The encoding of a value, mostly as OBJECT ENCODING shows it. Raw values are part of the format.
 enum StateForm {
     // Strings.
     static let plain: UInt8 = 0
@@ -63,10 +66,10 @@ enum StateForm {
     static let table: UInt8 = 1
     /// Sets of integers in one page.
     static let integers: UInt8 = 2
-    /// Added to the form of a hash.
+    /// Added to the form of a hash whose fields have TTLs.
     static let fieldDeadlines: UInt8 = 2
 
-    /// The last form that values of a type can have.
+    /// The highest valid form for a type.
     static func last(of type: ValueType) -> UInt8 {
         switch type {
         case .string: integer
@@ -77,7 +80,7 @@ enum StateForm {
         }
     }
 
-    /// The form of a collection: decided here, once, for its head and for its encoder.
+    /// The form of a collection. It is computed once, and used for both the header and the encoder.
     static func of(_ value: CollectionValue) -> UInt8 {
         switch value {
         case let list as ListValue: return list.isPacked ? packed : table
@@ -95,22 +98,22 @@ enum StateForm {
     }
 }
 
-/// Why a recorded state can't be loaded, and where.
+/// Why and where loading a serialized state failed.
 package struct StateFormatError: Error, Equatable, Sendable {
     package enum Reason: Equatable, Sendable {
-        /// It does not begin as a recorded state does.
+        /// The magic bytes are wrong.
         case foreign
-        /// It is of a version that is not known here.
+        /// This release does not know the format version.
         case unknownVersion(UInt32)
-        /// A block is not what was written: its hash or its length is wrong.
+        /// A block has a wrong hash or length.
         case damaged
-        /// It ends before its end.
+        /// The input ends too early.
         case truncated
-        /// Something that was not written by a state machine: what is wrong with it.
+        /// The content is invalid, for the given reason.
         case invalid(StaticString)
-        /// What was loaded is not what was recorded.
+        /// The loaded state's digest differs from the stored one.
         case digestDiffers
-        /// Bytes behind the end.
+        /// There are bytes after the end.
         case trailing
 
         package static func == (a: Reason, b: Reason) -> Bool { a.text == b.text }
@@ -130,9 +133,9 @@ package struct StateFormatError: Error, Equatable, Sendable {
     }
 
     package var reason: Reason
-    /// Where, in bytes from the beginning: the start of the block that shows it.
+    /// The byte offset of the block in which the error was found.
     package var offset: UInt64
-    /// Keys that were loaded before.
+    /// The number of keys loaded before the error.
     package var keys: Int
 
     /// One line for the operator.

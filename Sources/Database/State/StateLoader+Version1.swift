@@ -1,11 +1,10 @@
 import Base
 
-// What a list of format version 1 asks to find its end.
+// Lookahead that `ListBuilderOfVersion1` uses to find the end of a list.
 extension StateLoader {
-    /// Makes sure that the list which is being read can end where `reader` is: that other entries follow, `ahead` of them, or the end of the
-    /// state.
+    /// Throws unless the current list can end at `reader`, that is, unless `ahead` more keys or the end of the state follow.
     ///
-    /// - Parameter digest: of the list's content, where all of it was read; nil where it was only looked at.
+    /// - Parameter digest: the digest of the list if all of it was read; nil during lookahead.
     func checkEnd(of digest: Digest?, _ reader: StateReader, ahead: Int) throws(StateHalt) {
         guard let machine else { unreachable("a list belongs to a state") }
         var (reader, database) = (reader, database)
@@ -26,8 +25,7 @@ extension StateLoader {
         }
     }
 
-    /// Reads over an entry, or only what stands in front of the value where it is the `last` that is looked at. True where there is no more to
-    /// be learnt.
+    /// Skips a key, or only its header if `isLast`. Returns true if further lookahead would tell nothing more.
     private func skipEntry(_ code: UInt8, _ reader: inout StateReader, _ machine: StateMachine, isLast: Bool) throws(StateHalt)
         -> Bool
     {
@@ -52,7 +50,7 @@ extension StateLoader {
         return false
     }
 
-    /// Makes sure that the state ends here, with its digest where that of the list is known.
+    /// Throws unless the state ends here. Also verifies the state's digest if the list's digest is known.
     private func checkLast(_ reader: inout StateReader, _ digest: Digest?) throws(StateHalt) {
         if try reader.byte() != StateFormat.endItem { throw .bad("the end follows the last key") }
         if try reader.shortestNumber() != UInt64(keysTotal) { throw .bad("the end has the number of keys") }

@@ -1,23 +1,23 @@
 import Base
 
-/// Puts a state machine together from a recorded state, which is fed in pieces as they come. Nothing of the bytes is trusted: whatever they
-/// are, the result is a sound state or an error that says where it was found, and no more memory is taken than the bytes that came are worth.
+/// Builds a state machine from a serialized state that arrives in chunks. The input is untrusted: the result is either a valid
+/// state or an error with a position, and memory use is proportional to the bytes received.
 ///
-/// It can also read a state only to see whether it could be loaded: then it takes the memory of the largest element, whatever the state's size.
+/// The loader can also just verify a state. Then it needs only the memory of the largest element, whatever the state's size.
 package final class StateLoader {
     private enum Progress { case prefix, blocks, ended, failed(StateFormatError) }
     private var progress = Progress.prefix
     private let table: CommandTable
     private let checksDigest: Bool
-    /// Whether a state is put together, or only read.
+    /// True to build the state, false to only verify it.
     private let keeps: Bool
-    /// What came and is no whole block yet.
+    /// Received bytes that don't form a complete block yet.
     private let input = ByteBuffer()
-    /// What came in whole blocks and is no whole item yet.
+    /// Bytes of verified blocks that don't form a complete item yet.
     private let items = ByteBuffer()
-    /// Bytes that the first item of `items` needs at least.
+    /// The minimum size of the first item in `items`.
     private var wanted = 0
-    /// Bytes of the blocks that are done, and how many those are.
+    /// The size and number of the blocks processed so far.
     private var offset: UInt64 = 0
     private var blocks: UInt64 = 0
 
@@ -28,26 +28,26 @@ package final class StateLoader {
     private(set) var machine: StateMachine?
     private var keyspace: Keyspace?
     private(set) var database = 0
-    /// Keys that each database is to have.
+    /// The number of keys that the header declares for each database.
     private(set) var keys: [Int] = []
-    /// Keys that each database has by now.
+    /// The number of keys loaded so far into each database.
     private(set) var counts: [Int] = []
     private(set) var digests: [Digest] = []
-    /// The entry whose collection is read.
+    /// The key whose value is being read.
     private(set) var open: (key: [UInt8], head: Head, builder: ValueBuilder)?
 
-    /// Keys that are loaded.
+    /// The number of keys loaded so far.
     package private(set) var keysDone = 0
-    /// Keys that the state has; 0 until its first bytes have come.
+    /// The total number of keys; 0 until the header has been read.
     package private(set) var keysTotal = 0
-    /// What everything that was read has for a digest, which is the recorded one's; nil until the end has come.
+    /// The digest of the loaded state, verified against the stored one; nil until the end.
     package private(set) var digest: Digest?
 
-    /// A loader that has not got anything yet.
+    /// Creates a loader.
     ///
     /// - Parameters:
-    ///   - checksDigest: false for tests alone, which feed it what no machine has recorded.
-    ///   - keeps: false to read a state without putting it together.
+    ///   - checksDigest: false only in tests that feed it synthetic states.
+    ///   - keeps: false to verify a state without building it.
     package init(table: CommandTable, checksDigest: Bool = true, keeps: Bool = true) {
         self.table = table
         self.checksDigest = checksDigest
@@ -58,7 +58,7 @@ package final class StateLoader {
 
     /// Takes the next bytes, in the order in which `StateRecord.encode` appended them.
     ///
-    /// After an error the loader only repeats it.
+    /// After an error, every later call throws the same error.
     package func load(_ bytes: ByteView) throws(StateFormatError) {
         if case .failed(let error) = progress { throw error }
         input.append(bytes)
@@ -68,10 +68,10 @@ package final class StateLoader {
         }
     }
 
-    /// The state, when all of it has come. The digest is the recorded one's. A state that was only read has no keys here.
+    /// Returns the state after all input has been loaded and the digest verified. In verify-only mode the state has no keys.
     package func finish() throws(StateFormatError) -> StateMachine {
         if case .blocks = progress, !items.isEmpty, !isInputWhole {
-            // A list of version 1 may have waited for more to tell it where it ends.
+            // A version 1 list may have been waiting for more input to find its end.
             isInputWhole = true
             do throws(StateHalt) { items.consume(try read(items.view)) } catch { throw failure(error) }
         }
@@ -115,7 +115,7 @@ package final class StateLoader {
         while try advanceBlock() {}
     }
 
-    /// Takes the next block where all of it has come.
+    /// Processes the next block if it is complete.
     private func advanceBlock() throws(StateFormatError) -> Bool {
         if case .ended = progress {
             if !input.isEmpty { throw error(.trailing) }
@@ -136,7 +136,7 @@ package final class StateLoader {
         return true
     }
 
-    /// Takes the items of a block; what is left of it is kept for the next one.
+    /// Reads a block's items, and keeps an incomplete last item for the next block.
     private func take(_ block: ByteView) throws(StateHalt) {
         if items.isEmpty {
             let done = try read(block)
@@ -147,7 +147,7 @@ package final class StateLoader {
         if items.count >= wanted { items.consume(try read(items.view)) }
     }
 
-    /// Reads whole items; how many bytes they had.
+    /// Reads the complete items in `view`; returns their size.
     private func read(_ view: ByteView) throws(StateHalt) -> Int {
         var reader = StateReader(view)
         do throws(StateHalt) {
@@ -224,7 +224,7 @@ package final class StateLoader {
         machine = made
     }
 
-    /// Counts that can't be counted up any more are none.
+    /// Counters at or above this are rejected, so that they can't overflow later.
     static let countEnd: UInt64 = 1 << 62
 
     private func end(_ reader: inout StateReader) throws(StateHalt) {
@@ -241,7 +241,7 @@ package final class StateLoader {
             sum.append(UInt64(count))
             whole.append(sum)
         }
-        // An empty text stands for a digest that differs.
+        // An empty message means a digest mismatch.
         if checksDigest && whole != digest { throw .bad("") }
         self.digest = whole
         progress = .ended
@@ -249,7 +249,7 @@ package final class StateLoader {
 
     // MARK: entries
 
-    /// What stands in front of an entry's value, its key apart.
+    /// An entry's header, without the key.
     struct Head {
         var type: ValueType
         var form: UInt8
@@ -348,13 +348,13 @@ package final class StateLoader {
         keysDone += 1
     }
 
-    /// Counts an entry that is only read. That no key comes twice is for the digest to prove.
+    /// Counts a key in verify-only mode. Duplicate keys are left to the digest check.
     private func skip(_ digest: Digest) throws(StateHalt) {
         if counts[database] == keys[database] { throw .bad("a database has more keys than it says") }
         count(digest)
     }
 
-    /// Reads a string, a long one piece by piece.
+    /// Reads a string in verify-only mode, a long one in chunks.
     private func skipString(_ key: ByteView, _ head: Head, _ reader: inout StateReader) throws(StateHalt) {
         guard let seed = machine?.seed else { return }
         var digest = self.digest(key, head)

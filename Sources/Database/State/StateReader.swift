@@ -2,12 +2,12 @@ import Base
 
 /// Why reading an item stopped.
 enum StateHalt: Error {
-    /// More bytes must come: so many from the item's beginning, at least.
+    /// More input is needed: at least this many bytes from the start of the item.
     case starved(Int)
     case bad(StaticString)
 }
 
-/// Reads the parts of a recorded state from bytes that may end anywhere and that nobody vouches for.
+/// Reads the fields of a serialized state from untrusted input that may end anywhere.
 struct StateReader {
     private(set) var reader: ByteReader
     /// Offset of the item that is being read.
@@ -15,7 +15,7 @@ struct StateReader {
 
     init(_ view: ByteView) { reader = ByteReader(view) }
 
-    /// Ends an item: what was read of it is not read again.
+    /// Marks the current item as consumed.
     mutating func commit() { start = reader.offset }
 
     /// Whether everything is read.
@@ -44,7 +44,7 @@ struct StateReader {
         throw starved(reader.remaining + 1)
     }
 
-    /// A number in its shortest form, which is the one that is written.
+    /// Reads a number and requires its shortest encoding, which is the one the encoder writes.
     mutating func shortestNumber() throws(StateHalt) -> UInt64 {
         let offset = reader.offset
         let value = try number()
@@ -55,7 +55,7 @@ struct StateReader {
 
     mutating func signed() throws(StateHalt) -> Int64 { StateFormat.unzigzag(try number()) }
 
-    /// A number of things of which there are at most `max`.
+    /// Reads a count of at most `max`.
     @inline(__always)
     mutating func count(max: Int = Int(UInt32.max)) throws(StateHalt) -> Int {
         let value = try number()
@@ -63,14 +63,14 @@ struct StateReader {
         return Int(value)
     }
 
-    /// So many bytes.
+    /// Reads `count` bytes.
     @inline(__always)
     mutating func bytes(_ count: Int) throws(StateHalt) -> ByteView {
         guard let bytes = reader.bytes(count) else { throw starved(count) }
         return bytes
     }
 
-    /// A count and so many bytes.
+    /// Reads a length and that many bytes.
     @inline(__always)
     mutating func bytes() throws(StateHalt) -> ByteView { try bytes(try count()) }
 

@@ -1,9 +1,9 @@
 import Base
 
-// The walk through the databases.
+// The scan through the databases.
 extension StateRecord {
-    /// Goes on with the walk until there are `limit` bytes, so many entries were looked at, or something was queued. False when there
-    /// is nothing left.
+    /// Continues the scan until `output` has `limit` bytes, `visitsMax` entries were visited, or a value was queued. Returns
+    /// false when the scan is complete.
     func walk(_ output: ByteBuffer, limit: Int, visitsMax: Int) -> Bool {
         while database < sources.count {
             if isAtEnd || sources[database].keysDone == sources[database].keys {
@@ -19,7 +19,7 @@ extension StateRecord {
         return false
     }
 
-    /// Walks through the subtable where `bound` is. Entries whose tags are equal are looked at together.
+    /// Scans the subtable that contains `bound`. It never stops between entries with the same tag.
     private func walkSubtable(_ output: ByteBuffer, limit: Int, visitsMax: Int) {
         let keyspace = sources[database].keyspace
         let directory = sources[database].dropped?.directory ?? keyspace.directory
@@ -27,11 +27,11 @@ extension StateRecord {
         let word = directory[directoryDepth == 0 ? 0 : Int(bound >> UInt64(64 - directoryDepth))]
         let subtable = Keyspace.subtable(word)
         let depth = UInt64(word >> 48)
-        // The first hash that leads to the subtable, and the bits behind a tag.
+        // The subtable's lowest hash, and the number of hash bits below the tag.
         let first = depth == 0 ? 0 : (bound >> (64 - depth)) << (64 - depth)
         let below = 48 - depth
         let firstTag = Subtable.tag(bound, depth: Int(depth))
-        // Where the table has fewer subtables than when the last slice ended, the bound can lie among entries with one tag.
+        // If subtables have merged since the last step, `bound` can fall between entries with the same tag.
         let isInTag = bound & ((1 << below) - 1) != 0
         var lastTag: UInt64?
         visits += 1
@@ -55,12 +55,12 @@ extension StateRecord {
         bound = next
         isAtEnd = isOver || depth == 0
     }
-    /// Entries that are brought into the cache together: their waits for memory overlap (as in `KeyWarmer`).
+    /// How many entries are prefetched together, so that their cache misses overlap (as in `KeyWarmer`).
     private static let window = 16
-    /// So much of an entry is touched, a line at a time.
+    /// How much of each entry is prefetched, one cache line at a time.
     private static let warmedBytes = 256
 
-    /// Touches the entries of the next slots; the first slot behind them.
+    /// Prefetches the entries of the next slots; returns the first slot after them.
     private func warm(_ subtable: Subtable, from slot: Int) -> Int {
         let end = min(slot + StateRecord.window, Subtable.slots)
         var sum: UInt64 = 0

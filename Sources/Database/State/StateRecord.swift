@@ -1,41 +1,42 @@
 import Base
 
-/// A record of a group's state at one moment: what a state file, or a node's part of a distributed snapshot, is written from.
+/// A point-in-time view of the state, from which a state file or a node's part of a distributed snapshot is written.
 ///
-/// Begun in constant time (`StateMachine.beginRecord`): it notes the count of changes, and every entry has the count at which it last
-/// changed. `encode` walks through the databases in order of the keys' hashes, a slice at a time, and skips what is newer.
-/// Where it is, is a hash: so splits and merges of the table between two slices do not matter. Who is about to change an entry that
-/// is older than the record and still ahead of the walk hands it over first (`OpenRecords`). So every key is encoded once, as it
-/// was when the record began, and nothing is shared with another thread, frozen or copied in one step.
-/// docs/decisions/0005-record-by-versions.md says why.
+/// Opening a view takes constant time (`StateMachine.beginRecord`): it notes the change counter, and every key stores the counter
+/// value of its last change as its version. `encode` scans the databases incrementally in hash order and skips keys with newer
+/// versions. The scan position is a hash value, so splits and merges of subtables between steps don't affect it.
 ///
-/// The record ends when `encode` has said that it is complete, with `cancel`, or with its last reference.
+/// Before a command changes an older key that the scan has not reached, it gives the old value to the view (`OpenRecords`). So
+/// every key is encoded once, as it was when the view opened, without a second thread, a pause or a bulk copy. See
+/// docs/decisions/0005-record-by-versions.md.
+///
+/// The view closes when `encode` completes, on `cancel`, or when its last reference is released.
 package final class StateRecord {
-    /// Where a database's entries are: in its keyspace, or in the table that a flush has dropped since.
+    /// Where a database's keys are: in its keyspace or, after a flush, in the dropped table.
     struct Source {
         let keyspace: Keyspace
         var dropped: DroppedTable?
-        /// Keys that it had when the record began, and those that are encoded.
+        /// The number of keys when the view opened, and the number encoded so far.
         let keys: Int
         var keysDone = 0
-        /// Sum of the digests of what is encoded.
+        /// The sum of the digests of the encoded keys.
         var digest = Digest()
     }
 
-    /// Longer strings are not copied when they are about to change: their allocation is kept.
+    /// A string of this size or more is not copied before a change; the view keeps its allocation instead.
     static let longStringBytes = 1 << 14
-    /// Collections that take more memory are encoded in slices.
+    /// Larger collections are encoded incrementally.
     static let smallCollectionBytes = 1 << 12
-    /// A buffer of pending bytes that has more is followed by another one.
+    /// When `pending` exceeds this size, a new buffer is started.
     private static let pendingBytesMax = 1 << 17
-    /// What a visited entry counts of the budget at least, as it takes time to look at one that is newer.
+    /// The minimum budget charged per visited key, because skipping a newer key also takes time.
     private static let visitBytes = 32
 
-    /// The last entry of the log that is in it, its term and the time of the state.
+    /// The index and term of the last log entry in the view, and the state's time.
     package let appliedIndex: LogIndex
     package let appliedTerm: Term
     package let time: WallTime
-    /// The state machine's count of changes when it began: entries with a greater version are newer.
+    /// The change counter when the view opened. Keys with a greater version are newer.
     let version: UInt64
     let seed: UInt64
     private let head: Digest
@@ -44,45 +45,45 @@ package final class StateRecord {
 
     /// The databases by number.
     var sources: [Source]
-    /// The number that a keyspace had, by its identity.
+    /// Maps a keyspace's `identity` to its database number when the view opened.
     private let numberOf: [Int]
-    /// Whether changes are still handed over.
+    /// Whether the view still receives old values.
     private var isOpen = true
-    /// The digest of the recorded state (`StateMachine.digest` at the moment it began); nil until it is complete.
+    /// The `StateMachine.digest` at the time the view opened; nil until encoding is complete.
     package private(set) var digest: Digest?
-    /// Keys that the state has.
+    /// The number of keys in the view.
     package let keysTotal: Int
-    /// Keys that are encoded, or handed over for it.
+    /// The number of keys encoded or queued for encoding.
     package private(set) var keysDone = 0
 
-    // The walk: all entries of the databases before `database` are done, and in this one those whose hash is below `bound`.
+    // The scan position: all databases before `database` are done, and in this one all keys whose hash is below `bound`.
     var database = 0
     var bound: UInt64 = 0
     var isAtEnd = false
-    /// What was loaded ahead, so that loading it is not for nothing in the compiler's eyes.
+    /// Accumulates prefetched bytes, so that the compiler can't optimize the loads away.
     var warmth: UInt64 = 0
-    /// Entries that the walk has looked at in this call.
+    /// The number of keys visited in the current step.
     var visits = 0
 
-    // What was handed over: small values encoded already, others whole.
+    // Old values received before a change. Small ones are encoded into `pending`; large ones wait in `queue`.
     private var pending = ByteBuffer()
     private var draining = ByteBuffer()
     private var pendingDatabase = -1
-    /// Pending bytes before those in `pending`, each buffer with whole items: so that growing copies little.
+    /// Earlier `pending` buffers, each with complete items. Using several buffers avoids large copies on growth.
     private var filled = RingBuffer<ByteBuffer>()
     private var filledBytes = 0
     var queue = RingBuffer<RecordedValue>()
     private var valueBytes = 0
-    /// Entries that were handed over and have kept their version. An entry that takes the place of one of them is newer.
+    /// The addresses of keys that were preserved without a version change. A later key at the same address has a newer version.
     var taken = Set<UInt>()
-    /// Commands of which some pieces were applied, and the bytes of the first one that are encoded.
+    /// The partly applied large commands, and how many bytes of the first one are encoded.
     private var partials: RingBuffer<PieceTable.Partial>
     private var partialBytesDone = 0
-    /// The database of what was encoded last.
+    /// The database of the last encoded key.
     var selected = -1
     private var blocks: UInt64 = 0
 
-    /// Begins a record of a state between two entries of the log.
+    /// Opens a view. Call it between log entries.
     init(_ machine: StateMachine) {
         let execution = machine.execution
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
@@ -102,24 +103,24 @@ package final class StateRecord {
 
     deinit { cancel() }
 
-    // MARK: asking
+    // MARK: status
 
     /// Whether everything has been encoded.
     package var isComplete: Bool { digest != nil }
 
-    /// Bytes of memory that exist only because of this record, tables that a flush has dropped apart.
+    /// Memory that is held only for this view, excluding flushed tables.
     package var pendingBytes: Int { pending.count + filledBytes + draining.count + valueBytes + taken.capacity * 8 }
 
     var keyspaces: [Keyspace] { sources.map { $0.keyspace } }
 
     // MARK: encoding
 
-    /// Appends the next part of the recorded state. A part means nothing by itself: `StateLoader` takes them in this order, cut anywhere.
+    /// Appends the next chunk of the serialized state. `StateLoader` takes the chunks in order, split at any point.
     ///
-    /// Call it between two entries of the log. It goes over the budget by no more than a piece of a value (64 KiB) and a key.
+    /// Call it between log entries. It exceeds the budget by at most one slice of a value (64 KiB) and a key.
     ///
-    /// - Parameter budgetBytes: about so many bytes are appended; fewer where many entries are looked at that are newer.
-    /// - Returns: whether it is complete.
+    /// - Parameter budgetBytes: roughly how many bytes to append; fewer are appended if many newer keys are skipped.
+    /// - Returns: whether encoding is complete.
     package func encode(into output: ByteBuffer, budgetBytes: Int) -> Bool {
         check(isOpen || isComplete, "a record that was cancelled is not encoded")
         check(budgetBytes > 0, "a step of a record has a budget")
@@ -150,7 +151,7 @@ package final class StateRecord {
         blocks += 1
     }
 
-    /// Appends until there are `limit` bytes, or the walk has looked at so many entries. What is begun goes on first.
+    /// Appends until `output` has `limit` bytes or `visitsMax` keys were visited. Unfinished values continue first.
     private func fill(_ output: ByteBuffer, limit: Int, visitsMax: Int) {
         while output.count < limit && !isComplete && visits < visitsMax {
             if !draining.isEmpty {
@@ -194,7 +195,7 @@ package final class StateRecord {
         _ = queue.popFirst()
     }
 
-    /// Appends bytes of a command's pieces. Later ones are appended behind those of the record, which stay where they are.
+    /// Appends bytes of a partial command. Fragments applied later only append to its buffer, so the view's bytes are stable.
     private func encode(_ partial: PieceTable.Partial, _ output: ByteBuffer, _ limit: Int) {
         let count = min(partial.count - partialBytesDone, max(1, limit - output.count))
         meets("piecesRecorded")
@@ -226,7 +227,7 @@ package final class StateRecord {
         cancel()
     }
 
-    /// Ends the record, complete or not: nothing is kept for it any more. Does nothing where it has ended.
+    /// Closes the view, complete or not, and releases what it holds. Does nothing if it is already closed.
     package func cancel() {
         if !isOpen { return }
         isOpen = false
@@ -242,9 +243,9 @@ package final class StateRecord {
         valueBytes = 0
     }
 
-    // MARK: what is handed over
+    // MARK: preserving old values
 
-    /// Whether an entry is the recorded state's and still to be encoded.
+    /// Whether a key belongs to the view and has not been encoded yet.
     func needs(_ entry: StoredKey, hash: UInt64, of keyspace: Keyspace) -> Bool {
         if entry.version > version { return false }
         let number = numberOf[keyspace.identity]
@@ -253,7 +254,7 @@ package final class StateRecord {
         return isOld(entry)
     }
 
-    /// Whether an entry of this version or an older one is as it was, and not handed over yet.
+    /// For a key whose version is not newer than the view: whether it is really unchanged and not yet preserved.
     @inline(__always)
     private func isOld(_ entry: StoredKey) -> Bool {
         if !taken.isEmpty && taken.contains(UInt(bitPattern: entry.pointer)) { return false }
@@ -261,13 +262,13 @@ package final class StateRecord {
         return unsafeDowncast(entry.collection, to: StreamValue.self).asideVersion <= version
     }
 
-    /// Whether a string is kept whole rather than copied.
+    /// Whether a string is pinned instead of copied.
     @inline(__always)
     static func isLong(_ entry: StoredKey) -> Bool {
         entry.isString && !entry.flags.contains(.integer) && entry.lengthField >= longStringBytes
     }
 
-    /// Whether it is a long string, found by the walk and not yet encoded, that is still in its keyspace.
+    /// Whether this is a long string that the scan has queued and that is still in its keyspace.
     func isReading(_ entry: StoredKey) -> Bool { reading(entry) != nil }
 
     private func reading(_ entry: StoredKey) -> RecordedValue? {
@@ -295,7 +296,7 @@ package final class StateRecord {
         add(.pinned(string), of: string.entry, numberOf[keyspace.identity], bytes: string.entry.byteCount)
     }
 
-    /// Takes a collection that is about to change, or has: `before` is what it was.
+    /// Takes the old value of a collection that is changing.
     func take(_ before: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         let database = numberOf[keyspace.identity]
         let bytes = before.memoryBytes
@@ -307,10 +308,10 @@ package final class StateRecord {
         appendCollection(entry, before, database, pending)
     }
 
-    /// Notes that an entry was taken though its version stays.
+    /// Notes that a key was preserved although its version is unchanged.
     func noteTaken(_ entry: StoredKey) { taken.insert(UInt(bitPattern: entry.pointer)) }
 
-    /// Takes over the table of a database that is flushed; false where it is not needed.
+    /// Takes over the table of a flushed database; false if the view does not need it.
     func takeOver(_ table: DroppedTable, of keyspace: Keyspace) -> Bool {
         let number = numberOf[keyspace.identity]
         if number < database || sources[number].dropped != nil { return false }
@@ -319,9 +320,9 @@ package final class StateRecord {
         return true
     }
 
-    // MARK: the walk
+    // MARK: scanning
 
-    /// Encodes an entry that the walk has come to, or queues it where that takes longer.
+    /// Encodes a key that the scan has reached, or queues it if it is large.
     @inline(__always)
     func visit(_ entry: StoredKey, _ output: ByteBuffer) {
         visits += 1
@@ -375,7 +376,7 @@ package final class StateRecord {
         select(database, &pendingDatabase, pending)
     }
 
-    /// Appends what stands in front of an entry's value; the digest of it.
+    /// Appends an entry's header and returns the header's digest.
     @inline(__always)
     private func appendHead(_ entry: StoredKey, form: UInt8, _ output: ByteBuffer) -> Digest {
         let type = entry.type.rawValue

@@ -6,7 +6,7 @@ final class SortedSetBuilder: ValueBuilder {
     private var table: OrderedTable?
     private var left = 0
     private var bytes = 0
-    /// The score and the member before.
+    /// The previous score and member.
     private var last: (score: Double, member: [UInt8])?
 
     init(seed: UInt64, isTable: Bool, keeps: Bool) {

@@ -1,15 +1,15 @@
 import Base
 
-/// Puts a stream together: its position, nodes, and groups with consumers and pending entries.
+/// Loads a stream: its position, its nodes, and its groups with their consumers and pending entries.
 final class StreamBuilder: ValueBuilder {
     private enum Part { case position, node, groups, group, consumer, pendings, pending }
     private var part = Part.position
     private var stream = StreamValue()
-    /// Things of the part at work that are to come.
+    /// The number of elements left in the current part.
     private var left = 0
     private var groupsLeft = 0
     private var lastNode: StreamID?
-    /// The group at work.
+    /// The group being loaded.
     private var edit: StreamGroupTree.Edit?
     private var groupDigest = Digest()
     private var lastConsumer: [UInt8]?
@@ -81,7 +81,7 @@ final class StreamBuilder: ValueBuilder {
         let isFirst = lastNode == nil
         lastNode = made.lastID
         if isFirst {
-            // The first ID stands at the front of the digest.
+            // The digest begins with the stream's first ID, which is known only now.
             stream.add(made)
             stream.findFirst()
             digest = stream.positionDigest
@@ -139,7 +139,7 @@ final class StreamBuilder: ValueBuilder {
         left -= 1
     }
 
-    /// Puts the group back into its stream; whether it was the last one.
+    /// Stores the group in its stream; returns whether it was the last group.
     private func endGroup() -> Bool {
         if let edit { stream.finish(edit) }
         edit = nil

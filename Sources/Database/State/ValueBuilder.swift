@@ -1,12 +1,12 @@
 import Base
 
-/// Puts a collection together from its parts, in steps. Whatever the bytes are, the result is a sound value or an error.
+/// Builds a collection incrementally from a serialized state. Any input gives either a valid value or an error.
 class ValueBuilder {
     let seed: UInt64
-    /// False where a value is only read to see whether it is sound: then what is read goes again, piece by piece, and `finish` is not called.
-    /// That nothing comes twice in it is for its digest to prove.
+    /// False in verify-only mode: elements are discarded as they are read, `finish` is not called, and duplicates are left to the
+    /// digest check.
     final let keeps: Bool
-    /// Of what was read; the content's at the end.
+    /// The digest of what was read so far; at the end, of the whole content.
     final var digest = Digest()
 
     init(seed: UInt64, keeps: Bool) {
@@ -19,7 +19,7 @@ class ValueBuilder {
         unreachable("a builder reads parts")
     }
 
-    /// The value, once, when it is complete.
+    /// Returns the completed value. Call it once.
     func finish() -> CollectionValue {
         unreachable("a builder makes a value")
     }
@@ -42,7 +42,7 @@ class ValueBuilder {
     }
 }
 
-/// Reads a long string to find its digest, piece by piece as it is encoded.
+/// Computes the digest of a long string in the same chunks as the encoder, without keeping it.
 final class StringSkipper: ValueBuilder {
     private var left: Int
 
@@ -59,13 +59,13 @@ final class StringSkipper: ValueBuilder {
     }
 }
 
-/// A packed list under construction: elements as they come, of which the number and bytes are told before.
+/// A packed list under construction, whose element count and size are declared in advance.
 struct PackedBuilder {
     private(set) var list: PackedList
     private(set) var left: Int
     private let bytes: Int
 
-    /// Makes no more room at once than this, whatever is promised.
+    /// The maximum initial allocation, whatever size the input declares.
     private static let roomMax = 1 << 16
 
     init(_ reader: inout StateReader) throws(StateHalt) {
@@ -77,7 +77,8 @@ struct PackedBuilder {
 
     /// Appends an element. An error leaves the list as it is.
     ///
-    /// - Parameter isScore: a double's bytes may look like an integer; other bytes that do would not be found.
+    /// - Parameter isScore: allows raw bytes that look like an integer, as a double's may. Other such elements are rejected,
+    ///   because lookups would not find them.
     @inline(__always)
     mutating func append(_ element: PackedElement, isScore: Bool = false) throws(StateHalt) {
         if !element.isInteger, !isScore, PackedElement.canonicalInteger(element.bytes) != nil {
@@ -95,7 +96,7 @@ struct PackedBuilder {
 class ListBuilder: ValueBuilder {
     private let isChunked: Bool
     private(set) final var packed: PackedBuilder?
-    /// Of a chunked list: the nodes on the way to the chunk at work, from the root on, with the children that are to come.
+    /// For a chunked list: the path from the root to the current chunk, with the number of children each node still expects.
     final var nodes: [(node: CountedNode, left: Int)] = []
     private(set) final var height = 0
     final var root: Page?
@@ -144,7 +145,7 @@ class ListBuilder: ValueBuilder {
         return false
     }
 
-    /// Gives a page that is complete to the node above it, and so on while that completes one.
+    /// Adds a completed page to its parent, and continues upwards while that completes the parent.
     private func close(_ page: Page) {
         var page = page
         while var (node, left) = nodes.popLast() {
@@ -156,7 +157,7 @@ class ListBuilder: ValueBuilder {
         root = page
     }
 
-    /// Puts a page behind the others of a node.
+    /// Appends a page to a node's children.
     final func add(_ page: Page, to node: CountedNode) -> CountedNode {
         if keeps { return node.inserting(page, key: 0, count: CountedTree.total(page), at: node.count) }
         page.release()

@@ -1,31 +1,32 @@
 import Base
 
-/// Where the encoding of a stream is.
+/// The encoder's position within a stream.
 struct StreamPlace {
-    /// Entries of the nodes that are done.
+    /// The number of entries in the nodes encoded so far.
     var entries = 0
-    /// Whether the numbers of the node at work are written.
+    /// Whether the current node's header is written.
     var isInNode = false
-    /// Groups that are done.
+    /// The number of groups encoded so far.
     var groups = 0
     enum Part { case beforeGroups, name, consumers, pending }
     var part = Part.beforeGroups
-    /// Of the group at work.
+    /// The digest of the current group.
     var group = Digest()
-    /// Consumers of the group that are done, and whether the name of the next one is.
+    /// The number of the group's consumers encoded so far.
     var consumers = 0
-    /// The next ID that may be pending, and the last one that was.
+    /// Where the scan of pending entries continues, and the last pending ID encoded.
     var nextPending: StreamID? = .zero
     var lastPending = StreamID.zero
 }
 
-// Streams.
+// The encoding of streams.
 //
 //     ID       milliseconds, sequence
-//     node     base, entries alive, tombstones, shared fields, where entries begin and where the first one alive does, elements as bytes
-//     group    name, last ID, signed entries read, next consumer's number, number of consumers, each its name, number, time seen and time
-//              active (Int64); number of pending entries, each its milliseconds (less those of the one before), sequence, consumer's number,
-//              signed time of delivery, signed count of deliveries
+//     node     base, live entries, tombstones, shared fields, elements as bytes
+//     group    name, last ID, signed entries read, next consumer's number;
+//              number of consumers, each: name, number, time seen and time active (Int64);
+//              number of pending entries, each: milliseconds (delta from the previous one), sequence, consumer's number,
+//              signed delivery time, signed delivery count
 extension ValueEncoder {
     mutating func stream(_ stream: StreamValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
         if !hasBegun {
@@ -57,7 +58,7 @@ extension ValueEncoder {
         output.append(variable: id.sequence)
     }
 
-    /// A step of a node.
+    /// Encodes the next part of a node.
     private mutating func encode(_ node: StreamNode, _ output: ByteBuffer) {
         if !place.isInNode {
             place.isInNode = true
@@ -71,7 +72,7 @@ extension ValueEncoder {
         place.entries += node.count
     }
 
-    /// A step of a group.
+    /// Encodes the next part of a consumer group.
     private mutating func encode(_ group: StreamGroup, _ output: ByteBuffer, _ limit: Int) {
         switch place.part {
         case .beforeGroups, .name:
@@ -143,7 +144,7 @@ extension Digest {
         append(elements)
     }
 
-    /// Mixes in where a group is.
+    /// Mixes in a group's position.
     mutating func append(positionOf group: StreamGroup) {
         for value in [group.lastID.milliseconds, group.lastID.sequence, UInt64(bitPattern: group.entriesRead)] { append(value) }
     }

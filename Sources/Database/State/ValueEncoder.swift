@@ -1,37 +1,38 @@
 import Base
 
-/// Encodes one value in steps, and reckons the digest of its content meanwhile.
+/// Encodes one value incrementally and computes the digest of its content.
 ///
 ///     string           bytes (integers: signed)
 ///     list, packed     count, bytes of the packed form, elements
-///     list, chunked    level of the root; then the tree in preorder: a node as its number of children (byte), a chunk as a packed list
+///     list, chunked    level of the root; then the tree in preorder: a node as its number of children (byte), a chunk as
+///                      a packed list
 ///     set              packed as lists; integers: width (byte), count, elements; table: count, elements
 ///     sorted set       count, bytes of the packed form where packed, members with scores (UInt64, the double's bits)
-///     hash             count, bytes of the packed form where packed, fields with values, each with deadline + 1 or 0 where fields have
-///                      deadlines
+///     hash             count, bytes of the packed form where packed, fields with values, each with expiry time + 1 (or 0) if any
+///                      field has a TTL
 ///     stream           last ID, greatest ID deleted, entries added, number of nodes, nodes, number of groups, groups
 ///
-/// The shape of a list's tree is kept because it decides which chunks will be merged, which DUMP and OBJECT ENCODING show.
-/// An element longer than `Digest.pieceBytes` is encoded piece by piece.
+/// The shape of a list's tree is kept because it decides which chunks will be merged, which DUMP and OBJECT ENCODING show. An
+/// element longer than `Digest.pieceBytes` is encoded in chunks.
 struct ValueEncoder {
     let seed: UInt64
-    /// How the value is kept (`StateForm`): what its head says. Nothing here looks at the value again to decide it.
+    /// The `StateForm` written in the entry's header. The encoder never derives it from the value again.
     let form: UInt8
-    /// Of what is encoded; the content's when all of it is.
+    /// The digest of what was encoded so far; at the end, of the whole content.
     var digest = Digest()
-    /// Elements, members or fields that are done.
+    /// The number of elements, members or fields encoded so far.
     var rank = 0
-    /// Whether the value's own numbers are written.
+    /// Whether the value's counts and sizes are written.
     var hasBegun = false
     /// Whether the first of a pair of elements is done, and the pair's digest so far.
     var isInPair = false
     var pair = Digest()
-    /// Elements of a list's chunk that are to come.
+    /// The number of elements left in the current list chunk.
     private var chunkLeft = 0
-    /// What is done of a long element.
+    /// Progress within a long element.
     private var longBytes = 0
     private var longDigest = Digest()
-    /// Where a stream is.
+    /// Progress within a stream.
     var place = StreamPlace()
 
     init(seed: UInt64, form: UInt8) {
@@ -41,7 +42,7 @@ struct ValueEncoder {
 
     private var isTable: Bool { form & StateForm.table != 0 }
 
-    /// Goes on with a collection until it is done (true) or `output` has `limit` bytes.
+    /// Continues encoding a collection until it is complete (returns true) or `output` has `limit` bytes.
     mutating func run(_ value: CollectionValue, into output: ByteBuffer, limit: Int) -> Bool {
         switch value {
         case let list as ListValue: return self.list(list, output, limit)
@@ -54,7 +55,7 @@ struct ValueEncoder {
         }
     }
 
-    /// Goes on with the bytes of a string.
+    /// The same for a string.
     mutating func run(_ bytes: ByteView, into output: ByteBuffer, limit: Int) -> Bool {
         repeat {
             if let done = self.bytes(bytes, head: UInt64(bytes.count), output) {
@@ -67,7 +68,7 @@ struct ValueEncoder {
 
     // MARK: elements
 
-    /// Encodes an element, of a long one a piece. The digest of its bytes when it is done.
+    /// Encodes an element, or the next chunk of a long one. Returns its digest when it is complete.
     @inline(__always)
     mutating func element(_ element: PackedElement, _ output: ByteBuffer) -> Digest? {
         if !element.isInteger { return bytes(element.bytes, head: UInt64(element.bytes.count) << 1, output) }
@@ -75,7 +76,7 @@ struct ValueEncoder {
         return element.withBytes { Digest($0, seed: seed) }
     }
 
-    /// Integers are odd: 1 and eight bytes, or twice the zigzag number and three.
+    /// An integer starts with an odd number: 2 * zigzag + 3 or, if that is too large, 1 followed by eight bytes.
     private static func append(integer: Int64, _ output: ByteBuffer) {
         let zigzag = StateFormat.zigzag(integer)
         if zigzag < 1 << 62 {
@@ -139,13 +140,13 @@ struct ValueEncoder {
         output.append(variable: UInt64(packed.byteCount))
     }
 
-    /// Writes the nodes that begin with the next chunk, and the chunk's numbers.
+    /// Writes the nodes that begin with the next chunk, and the chunk's header.
     private mutating func beginChunk(of list: ListValue, _ output: ByteBuffer) {
         let (path, inside) = CountedTree(root: list.page).path(to: rank)
         check(inside == 0, "a step from chunk to chunk meets the first element")
         var level = path.depth
         while level > 0, path[level - 1].index == 0 { level -= 1 }
-        // All nodes below the last one that does not go to its first child; the root with the first chunk.
+        // These are the nodes below the last one whose path step is not its first child. The first chunk includes the root.
         for begun in level..<path.depth { output.append(byte: UInt8(path[begun].node.count)) }
         begin(PackedList(page: path.leaf), output)
         chunkLeft = path.leaf.count

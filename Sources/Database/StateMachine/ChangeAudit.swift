@@ -1,18 +1,19 @@
 import Base
 
-/// Holds the keys that have changed against those that were said to (`Execution.noteChange`), for a checker. Who watches a key, waits for it or
-/// keeps it hears of nothing else, and a command that forgets to say so does that on every replica alike.
+/// Checks, for tests, that every changed key was reported with `Execution.noteChange`. WATCH, blocked commands and client
+/// tracking rely on those reports. A command that omits one does so on every replica, so comparing digests can't find the bug.
 package final class ChangeAudit {
-    /// A key of a database, by a hash of both.
+    /// A key, identified by a hash of its name and database.
     private struct Key {
         let id: UInt64
         let version: UInt64
-        /// Of its value and deadline. A new version alone is no change: SETBIT may write the bit that was there.
+        /// Digest of the value and expiry time. A new version alone is not a change: SETBIT may write the bit that was already
+        /// there.
         let content: Digest
     }
 
     private let databases: [Int]
-    /// Of each of those, at the last look; nil before the first, and where all of its keys were said to change.
+    /// The keys of each audited database at the last check. Nil before the first check, and after all of its keys were reported.
     private var known: [[Key]?]
     private var told: [UInt64] = []
     private let number = ByteBuffer(capacity: 32)
@@ -22,8 +23,8 @@ package final class ChangeAudit {
         known = databases.map { _ in nil }
     }
 
-    /// What has changed in these databases since the last call with this machine, and was not said to; nil when nothing has. They are
-    /// the same in every call.
+    /// Describes an unreported change since the last call for this machine; nil if there is none. Pass the same `databases` in
+    /// every call.
     package static func untold(_ machine: StateMachine, in databases: [Int]) -> String? {
         let audit = machine.execution.audit ?? ChangeAudit(databases)
         machine.execution.audit = audit

@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-/// The replicated parameters: those of CONFIG SET that change what commands answer. A new one is a line in `all`.
+/// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a line to `all`.
 package struct ClusterParameter: Sendable {
-    /// What they set.
+    /// The values of all parameters.
     package struct Values {
         package var collections = CollectionLimits()
         package var history = HistoryLimits()
@@ -14,19 +14,20 @@ package struct ClusterParameter: Sendable {
         var budget: MemoryBudget = MemoryBudget()
     }
 
-    /// Its name in Redis's configuration, or its own.
+    /// The name for CONFIG SET; the same as in Redis if Redis has the parameter.
     package let name: StaticString
     package let range: ClosedRange<Int64>
-    /// Whether it is in every recorded state. What came later is left out where it has its first value: states from before have the same digest.
+    /// Whether every serialized state includes it. Parameters added later are omitted while they have their default value, so
+    /// older states keep their digest.
     var isAlwaysRecorded = false
-    /// What its values 0, 1, … are called; empty for a number.
+    /// The names of the values 0, 1, …; empty for a numeric parameter.
     var words: [StaticString] = []
-    /// The cluster's from which on it is there.
+    /// The first cluster version that has this parameter.
     package var version = ClusterVersion.first
-    /// Sets the value where there is one, and returns what it is.
+    /// Sets the value if one is given, and returns the current value.
     package let path: @Sendable (inout Values, Int?) -> Int
 
-    /// In the order in which they are recorded.
+    /// All parameters, in serialization order.
     static let all: [ClusterParameter] =
         [
             collection("hash-max-listpack-entries") { access(&$0.hashEntries, $1) },
@@ -52,7 +53,7 @@ package struct ClusterParameter: Sendable {
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
 
-    /// The one that is a number only where it is recorded.
+    /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
         name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue)
     ) { values, value in
@@ -60,7 +61,7 @@ package struct ClusterParameter: Sendable {
         return Int(values.notified.rawValue)
     }
 
-    /// What makes no difference in Redis (a list size below -5) makes none here.
+    /// A collection size limit. Values that Redis treats alike (list sizes below -5) are treated alike here.
     private static func collection(
         _ name: StaticString, _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
     ) -> ClusterParameter {
@@ -74,14 +75,14 @@ package struct ClusterParameter: Sendable {
         return field
     }
 
-    /// The value that a text stands for.
+    /// Parses a value; nil if the text is invalid.
     package func value(_ text: ByteView) -> Int64? {
         words.isEmpty ? parseInteger(text) : words.firstIndex { text.equalsIgnoringCase($0) }.map { Int64($0) }
     }
 
     func text(_ value: Int) -> String { words.isEmpty ? String(value) : words[value].description }
 
-    /// The parameter of a name, in any case.
+    /// Looks up a parameter by name, ignoring case.
     package static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
 }
 
@@ -107,7 +108,7 @@ extension StateMachine {
         }
     }
 
-    /// All parameters as they are recorded.
+    /// The parameters to serialize.
     var recordedParameters: [(name: StaticString, value: Int)] {
         var (values, first) = (execution.parameters, ClusterParameter.Values())
         var recorded: [(name: StaticString, value: Int)] = []
@@ -123,10 +124,10 @@ extension StateMachine {
         return recorded
     }
 
-    /// The cluster's version, among the parameters that are recorded. Nobody sets it by this name.
+    /// The name under which the cluster version is serialized with the parameters. CONFIG SET does not accept it.
     private static let versionParameter: StaticString = "cluster-version"
 
-    /// Appends them to the head of a recorded state.
+    /// Appends the parameters to the header of a serialized state.
     func encodeParameters(into output: ByteBuffer) {
         let parameters = recordedParameters
         output.append(variable: UInt64(parameters.count))

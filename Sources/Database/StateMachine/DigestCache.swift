@@ -1,10 +1,12 @@
 import Base
 
-/// Keeps the digest of one state machine up to date, for a checker that asks after every entry: only keys with a new version are read again.
+/// Computes a state machine's digest incrementally, for a checker that asks after every entry. It rereads only keys whose version
+/// changed.
 ///
-/// It trusts that no value changes without its version, as records of the state do. Compare with `StateMachine.digest` now and then.
+/// Like `StateRecord`, it assumes that every change of a value changes the version. Compare with `StateMachine.digest`
+/// periodically.
 package final class DigestCache {
-    /// What tells one content of a key from another.
+    /// Identifies one version of a key.
     private struct Stamp: Equatable {
         var address: UInt = 0
         var version: UInt64 = 0
@@ -12,9 +14,9 @@ package final class DigestCache {
 
     private static let slotBits: UInt64 = 12
 
-    /// Whose digest it is.
+    /// The state machine to digest.
     package let machine: StateMachine
-    /// By a hash of the address; a key whose slot another one has taken is read again.
+    /// Indexed by a hash of the key's address. After a collision, the displaced key is read again.
     private var slots = Array(repeating: (stamp: Stamp(), digest: Digest()), count: 1 << slotBits)
     private let empty: Digest
 

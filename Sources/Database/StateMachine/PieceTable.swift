@@ -1,19 +1,19 @@
 import Base
 import RESP
 
-/// Large commands of which some pieces are applied and the last is not: part of the replicated state, one at most per node, as a node
-/// numbers the pieces of a command one behind the other.
+/// Partly applied large commands. They are replicated state. Each node has at most one, because it numbers the fragments of a
+/// command consecutively.
 struct PieceTable {
-    /// The front of a command.
+    /// The fragments of one command that have been applied so far.
     struct Partial {
         let owner: NodeID
-        /// Bytes of the whole.
+        /// Size of the complete command in bytes.
         let total: Int
-        /// Only ever appended to, within what was reserved at once: its bytes stay where they are.
+        /// Append-only and allocated at full size, so the bytes never move.
         var bytes: ByteBuffer
-        /// Bytes that are there. (Whoever keeps a copy of this value has these, though `bytes` goes on.)
+        /// Bytes received. A copy of this struct keeps its count while the shared `bytes` buffer grows.
         var count = 0
-        /// Of all pieces, each by itself.
+        /// Combines the digests of the individual fragments.
         var digest = Digest()
 
         fileprivate mutating func append(_ piece: ByteView) {
@@ -24,22 +24,22 @@ struct PieceTable {
         }
     }
 
-    /// In order of the owners.
+    /// Sorted by owner.
     private(set) var partials: [Partial] = []
-    /// The command that was put together last; its arguments lie in it until it is executed.
+    /// The most recently reassembled command. Its arguments point into this buffer until it has executed.
     private var whole: ByteBuffer?
 
-    /// Forgets what a run of a node has begun that is over.
+    /// Discards the partial command of a node whose incarnation has ended.
     mutating func drop(_ owner: NodeID) { partials.removeAll { $0.owner == owner } }
 
-    /// Lets go of the last whole command.
+    /// Releases the most recently reassembled command.
     mutating func executed() { if whole != nil { whole = nil } }
 
-    /// Takes a piece that is applied.
+    /// Applies a fragment.
     ///
-    /// - Parameter arguments: the piece's; with the last one they become the command's.
-    /// - Returns: the command that is whole now. Nil for a piece that is not the last, and for one that fits no command: then
-    ///   what was begun is dropped, and never executed.
+    /// - Parameter arguments: the fragment's arguments; after the last fragment, the command's.
+    /// - Returns: the reassembled command after the last fragment, otherwise nil. A fragment that does not fit discards the
+    ///   partial command, which then never executes.
     mutating func take(_ kind: CommandBatch.ItemKind, of owner: NodeID, _ arguments: Arguments) -> CommandBatch.Item? {
         let bytes = arguments[arguments.count - 1]
         if kind == .firstPiece {
@@ -76,9 +76,9 @@ struct PieceTable {
         return Int(total)
     }
 
-    // MARK: recorded states
+    // MARK: serialization
 
-    /// Appends what there is of each to the head of a recorded state. Their bytes are items of their own.
+    /// Appends each partial command's metadata to the header of a serialized state. The bytes follow as separate items.
     func encode(into output: ByteBuffer) {
         output.append(variable: UInt64(partials.count))
         for partial in partials {
@@ -104,7 +104,7 @@ struct PieceTable {
         }
     }
 
-    /// Takes the next bytes of a command that is known so.
+    /// Appends the next bytes of a partial command that the header declared; false if they don't fit.
     func restore(of owner: NodeID, _ bytes: ByteView) -> Bool {
         guard let partial = partials.first(where: { $0.owner == owner }), bytes.count <= partial.count - partial.bytes.count
         else { return false }
@@ -112,7 +112,7 @@ struct PieceTable {
         return true
     }
 
-    /// Ends it; false where bytes are missing.
+    /// Finishes loading; false if bytes are missing.
     mutating func completeRestore() -> Bool {
         for place in partials.indices {
             let partial = partials[place]
@@ -123,10 +123,10 @@ struct PieceTable {
         return true
     }
 
-    /// Bytes of memory that wait for their command's last piece.
+    /// Memory reserved for partial commands, in bytes.
     var memoryBytes: Int { partials.reduce(0) { $0 + $1.total } }
 
-    /// The digest of all that was begun.
+    /// The digest of all partial commands.
     var digest: Digest {
         var digest = Digest()
         for partial in partials {

@@ -1,6 +1,7 @@
 import Base
 
-/// What the state machine remembers of a node's current run: how far its numbered proposals are applied (docs/design.md, section 5).
+/// Tracks which numbered proposals of a node's current incarnation are applied, so that each executes once (docs/design.md,
+/// section 5).
 struct Session: Equatable {
     let node: NodeID
     var incarnation: Incarnation
@@ -8,10 +9,10 @@ struct Session: Equatable {
     var lastApplied: UInt64
 }
 
-/// The sessions of all nodes, in order of their ids.
+/// The sessions of all nodes, sorted by node id.
 struct SessionTable {
     private(set) var sessions: [Session] = []
-    /// Nodes that a recorded state may know of.
+    /// The maximum number of sessions in a serialized state.
     static let recordedMax = 1 << 16
 
     /// The session of a node.
@@ -20,7 +21,7 @@ struct SessionTable {
         return nil
     }
 
-    /// Begins a node's run, in the place of the one before.
+    /// Starts a session for a node's new incarnation, replacing its previous session.
     mutating func begin(_ node: NodeID, _ incarnation: Incarnation) {
         for index in sessions.indices where sessions[index].node == node {
             check(sessions[index].incarnation < incarnation, "a node's runs are counted up")
@@ -31,7 +32,7 @@ struct SessionTable {
         sessions.insert(Session(node: node, incarnation: incarnation, lastApplied: 0), at: place)
     }
 
-    /// Counts items of a run as applied, up to `number`.
+    /// Marks the node's items up to `number` as applied.
     mutating func applied(_ node: NodeID, upTo number: UInt64) {
         for index in sessions.indices where sessions[index].node == node {
             check(sessions[index].lastApplied <= number, "the last number applied does not go back")
@@ -52,9 +53,9 @@ struct SessionTable {
         return digest
     }
 
-    // MARK: recorded states
+    // MARK: serialization
 
-    /// Appends them to the head of a recorded state.
+    /// Appends the sessions to the header of a serialized state.
     func encode(into output: ByteBuffer) {
         output.append(variable: UInt64(sessions.count))
         for session in sessions {

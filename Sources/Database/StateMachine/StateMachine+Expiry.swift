@@ -1,31 +1,31 @@
 import Base
 
-// Expiry is an event in the log (docs/design.md, 4.7): the entry's time decides, and the end of every entry removes
-// some of what is due, in an order that is the same on all nodes.
+// Expiry is driven by the log (docs/design.md, 4.7). The entry's timestamp decides which keys have expired, and each entry ends
+// by removing a bounded number of them, in the same order on all nodes.
 extension StateMachine {
-    /// The soonest deadline of all keys and system records, also when it has passed and keys are still to be removed. The leader proposes an
-    /// entry when it is due and nothing else carries the time forward. Nil when no key has one, or none is to be removed.
+    /// The earliest expiry time of any key or system key, possibly in the past; nil if there is nothing to expire. At that time
+    /// the leader proposes an entry, unless other entries advance the time.
     package var nextDeadline: WallTime? {
         guard let soonest else { return nil }
         let (microseconds, overflow) = soonest.deadline.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)
     }
 
-    /// Whether keys are due that the last entry's end left over: an entry is worth proposing at once.
+    /// Whether expired keys remain after the last entry. If so, the leader should propose another entry at once.
     package var hasExpiredKeys: Bool {
         soonest.map { $0.deadline <= time.milliseconds } ?? false
     }
 
-    /// Whether dropped data is still to be freed; `freeDropped` does some of it.
+    /// Whether the lazy-free queue has data left for `freeDropped`.
     package var hasDropped: Bool { !execution.graveyard.isEmpty }
 
-    /// Frees a bounded part of dropped data. Not part of the replicated state: a node may do it whenever it is idle.
+    /// Frees a bounded part of the lazy-free queue. The queue is not replicated, so a node may call this whenever it is idle.
     package func freeDropped(budget: Int = StateMachine.freedPerEntry) {
         var budget = budget
         execution.graveyard.free(budget: &budget)
     }
 
-    /// Where keys are not removed (DEBUG SET-ACTIVE-EXPIRE 0), system records still are.
+    /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 excludes user keys, but system keys still expire.
     private var soonest: (deadline: Int64, keyspace: Keyspace)? {
         var soonest: (deadline: Int64, keyspace: Keyspace)?
         for keyspace in execution.keyspaces[(execution.removesExpiredKeys ? 0 : Execution.databases)...] where keyspace.count > 0
@@ -37,11 +37,11 @@ extension StateMachine {
         return soonest
     }
 
-    /// Fields of a hash that one step removes.
+    /// The maximum number of hash fields that one step removes.
     private static let expiredFieldsPerStep = 8
 
-    /// Removes keys and fields of hashes that are due, the soonest first, in at most `expiredKeysPerEntry` steps. System records come before all: somebody
-    /// may wait for the end of a timeout, and nobody for the end of a key.
+    /// Removes expired keys and hash fields, earliest first, in at most `expiredKeysPerEntry` steps. System keys go first,
+    /// because a client may be waiting for a timeout.
     func removeExpired() {
         let now = time.milliseconds
         for _ in 0..<StateMachine.expiredKeysPerEntry {

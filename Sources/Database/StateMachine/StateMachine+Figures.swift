@@ -1,25 +1,25 @@
 import Base
 
-// What INFO, DEBUG DIGEST and the comparison of replicas ask for.
+// Metrics and digests for INFO, DEBUG DIGEST and replica comparison.
 extension StateMachine {
-    /// Keys of a database, those that are due but not yet removed included.
+    /// The number of keys in a database, including expired keys that are not yet removed.
     package func keyCount(_ database: Int) -> Int { execution.keyspaces[database].count }
 
-    /// Keys of a database that have a deadline.
+    /// The number of keys with a TTL in a database.
     package func expiringKeyCount(_ database: Int) -> Int { execution.keyspaces[database].expiringCount }
 
-    /// Average time to live in milliseconds of a database's keys that have a deadline.
+    /// The average TTL, in milliseconds, of a database's keys that have one.
     package func averageTTL(_ database: Int) -> Int64 {
         execution.keyspaces[database].averageTTL(nowMilliseconds: time.milliseconds)
     }
 
-    /// Bytes of memory that the data takes, tables and what is still to be freed included. An estimate.
+    /// Estimated memory of the data in bytes, including hash tables and the lazy-free queue.
     package var usedMemory: Int {
         let held = execution.graveyard.pendingBytes + execution.records.heldBytes + pieces.memoryBytes
         return execution.keyspaces.reduce(held) { $0 + $1.memoryBytes }
     }
 
-    /// Changes made to keys since the state began.
+    /// The number of key changes since the state was created.
     package var changes: UInt64 { execution.changes }
 
     /// The digest of everything that is replicated. Replicas that have applied the same entries have the same digest. Takes
@@ -32,16 +32,16 @@ extension StateMachine {
         return digest
     }
 
-    /// Checks tables, heaps and what is counted of them against each other; for checkers. Slow.
+    /// Checks that tables, heaps and counters are consistent. Slow; for tests.
     package func checkAccounts() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
         execution.watches.checkInvariants()
     }
 
-    /// Whether the front of a command of this node waits for its rest.
+    /// Whether this node has a partly applied large command.
     package func hasPieces(of node: NodeID) -> Bool { pieces.partials.contains { $0.owner == node } }
 
-    /// The digest of what is replicated besides the keys.
+    /// The digest of all replicated state except the keys.
     var headDigest: Digest {
         var digest = sessions.digest
         digest.append(pieces.digest)
@@ -55,7 +55,7 @@ extension StateMachine {
         return digest
     }
 
-    /// The digest of keys, values and deadlines alone.
+    /// The digest of keys, values and expiry times only.
     package func contentDigest() -> Digest {
         var digest = Digest()
         for keyspace in execution.databases { digest.append(keyspace.digest(withVersions: false)) }
@@ -64,7 +64,7 @@ extension StateMachine {
 }
 
 extension Keyspace {
-    /// The digest of all keys, whatever their order.
+    /// The digest of all keys, independent of their order.
     package func digest(withVersions: Bool, cache: DigestCache? = nil) -> Digest {
         var sum = Digest()
         let number = ByteBuffer(capacity: 32)

@@ -1,9 +1,9 @@
 import Base
 
-// Keys one by one, for tools that compare states.
+// Access to individual keys, for tools that compare states.
 extension StateMachine {
-    /// Calls `body` with every entry of a database, in order of the keys' hashes; those that are due but not yet removed included. An entry is valid
-    /// until the state changes.
+    /// Calls `body` for every key of a database in hash order, including expired keys that are not yet removed. A `StoredKey` is
+    /// valid until the state changes.
     package func forEachEntry(_ database: Int, _ body: (StoredKey) -> Void) {
         check(open == nil, "nobody reads in the middle of an entry")
         execution.keyspaces[database].forEachSubtable { subtable in
@@ -11,11 +11,11 @@ extension StateMachine {
         }
     }
 
-    /// The entry of a key; nil where there is none.
+    /// Looks up a key; nil if it does not exist.
     package func entry(of key: ByteView, _ database: Int) -> StoredKey? { execution.keyspaces[database].find(key) }
 
-    /// The digest of an entry's type, value and deadline under a seed of the caller's choice, so that entries of clusters with different seeds can be
-    /// compared.
+    /// The digest of a key's type, value and expiry time. The caller chooses the seed, so keys of clusters with different seeds
+    /// can be compared.
     package func digest(of entry: StoredKey, seed: UInt64) -> Digest {
         var digest = Digest()
         digest.append(UInt64(entry.type.rawValue))

@@ -1,8 +1,8 @@
 import Base
 
 extension StateMachine {
-    /// About how many bytes a command replies with that returns the value of `key`, or one element of it: the length of a string, the average
-    /// element of a collection. 0 where there is no such key. In constant time.
+    /// Estimates in constant time the size of a reply that holds the value of `key` or one of its elements: a string's length, or
+    /// a collection's average element size. 0 if the key does not exist.
     package func usualBytes(of key: ByteView, in database: Int) -> Int {
         guard let entry = execution.keyspaces[database].find(key) else { return 0 }
         return entry.isString ? entry.stringCount : entry.collectionBytes / max(1, entry.elementCount)

@@ -1,25 +1,26 @@
 import Base
 import RESP
 
-/// Looking ahead at the keys of the next commands, so that the processor waits for all of them at once (`KeyWarmer`). No result depends on it.
+/// Prefetches the keys of the next commands, so that their cache misses overlap (`KeyWarmer`). This never affects results.
 extension StateMachine {
-    /// Keys that one look ahead takes.
+    /// The maximum number of keys prefetched together.
     package static let warmedKeysMax = KeyWarmer.window
 
-    /// Looks ahead at the keys that `next` gives, until it has none or there are `warmedKeysMax`.
+    /// Prefetches keys from `next` until it returns nil, at most `warmedKeysMax`.
     @inline(__always)
     package func warmKeys(_ next: () -> (database: Int, key: ByteView)?) {
         var (database, keyspace) = (0, execution.keyspaces[0])
         for _ in 0..<KeyWarmer.window {
             guard let found = next() else { break }
             if found.database != database { (database, keyspace) = (found.database, execution.keyspaces[found.database]) }
-            // A long word is a script or a piece rather than a key, and would be hashed for nothing.
+            // A long argument is probably a script or a fragment, not a key, so don't hash it.
             if found.key.count <= 256 { warmer.note(found.key, in: keyspace) }
         }
         warmer.warm()
     }
 
-    /// The next items of an entry, across its batches: without pipelines a batch has one or two.
+    /// Prefetches for the next items of an entry. It crosses batches, because without pipelining a batch has only one or two
+    /// items.
     func warm(_ entry: inout OpenEntry) {
         var (reader, end) = (entry.reader, entry.batchEnd)
         warmKeys {
@@ -30,7 +31,7 @@ extension StateMachine {
         }
     }
 
-    /// The next commands of the transaction in `arguments`, whose words begin at `first`.
+    /// Prefetches for the next commands of the transaction in `arguments`, starting at argument `first`.
     func warm(_ item: TransactionItem.Reader, from first: Int) {
         var (item, first) = (item, first)
         let words = arguments.views

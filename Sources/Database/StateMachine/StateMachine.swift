@@ -1,29 +1,29 @@
 import Base
 import RESP
 
-/// The deterministic state machine of a group: applies log entries, one after the other, and answers reads.
+/// The deterministic state machine of a Raft group: applies log entries in order and serves reads.
 ///
-/// Of an entry: `begin`, then `nextItem` and `execute` until there is none, then `end`. What stands between `begin` and
-/// `end` is one unit: nobody reads in between (docs/design.md, 4.9).
+/// To apply an entry, call `begin`, then `nextItem` and `execute` for each item, then `end`. An entry is atomic: no read may run
+/// between `begin` and `end` (docs/design.md, 4.9).
 package final class StateMachine {
-    /// The item that `execute` would run.
+    /// One command, transaction or internal command of a log entry.
     package struct Item: Sendable {
         package var kind = CommandBatch.ItemKind.command
-        /// Whose connection asked for it.
+        /// The node that proposed the item and has the client's connection.
         package var owner = NodeID(0)
         package var incarnation = Incarnation(0)
-        /// Its number in the owner's run.
+        /// The item's sequence number within the owner's incarnation.
         package var number: UInt64 = 0
-        /// The owner's number of the connection.
+        /// The connection's id on the owner.
         package var connection: UInt64 = 0
         /// The connection's selected database.
         package var database = 0
-        /// What the connection speaks.
+        /// The connection's RESP version.
         package var version = RESPVersion.two
         /// The `User.id` of the connection.
         package var user: UInt64 = 0
 
-        /// The client that asked for it.
+        /// The client that sent the item.
         package var client: ClientReference {
             ClientReference(owner: owner, incarnation: incarnation, connection: connection)
         }
@@ -36,63 +36,63 @@ package final class StateMachine {
         var reader: ByteReader
         var batch: CommandBatch.BatchHeader?
         var batchEnd = 0
-        /// Items of the batch that are decoded.
+        /// How many items of the batch have been decoded.
         var batchItems = 0
-        /// Whether the batch belongs to a run that is over.
+        /// Whether the batch comes from an earlier incarnation of its node and must be skipped.
         var batchIsOver = false
         /// Whether `current` has not been executed yet.
         var itemIsOpen = false
-        /// The keys of the items before this offset were looked ahead at.
+        /// Keys are already prefetched for the items before this offset.
         var warmedEnd = 0
     }
 
-    /// Expired keys that the end of one entry removes.
+    /// The maximum number of expired keys removed at the end of an entry.
     package static let expiredKeysPerEntry = 128
-    /// Entries of dropped tables that the end of one log entry frees.
+    /// The maximum number of keys freed from the lazy-free queue at the end of an entry.
     package static let freedPerEntry = 2048
 
     /// The seed of all hashes: part of the replicated state.
     package let seed: UInt64
-    /// What commands run in.
+    /// The context in which commands execute.
     package let execution: Execution
     /// The last entry applied.
     package internal(set) var appliedIndex = LogIndex.zero
-    /// Its term.
+    /// The term of that entry.
     package internal(set) var appliedTerm = Term.zero
-    /// The largest time of all entries applied.
+    /// The latest timestamp of any applied entry.
     package internal(set) var time = WallTime(microseconds: 0)
     var sessions = SessionTable()
     var open: OpenEntry?
-    /// Runs of nodes that began in it, and whose earlier ones are to be forgotten.
+    /// Incarnations that first appeared in the open entry. The clients of their predecessors have yet to be cleaned up.
     private var runsBegun: [(owner: NodeID, incarnation: Incarnation)] = []
     var pieces = PieceTable()
 
     /// The item that `nextItem` found.
     package var current: Item { execution.item }
-    /// Its words.
+    /// The current item's arguments.
     package let arguments = Arguments()
-    /// Those of the command of a transaction that is at work.
+    /// The arguments of the running command inside a transaction.
     let innerArguments = Arguments()
-    /// What they mean; an item that is no command is answered with an error by `execute`.
+    /// The result of looking up the current command. If the lookup failed, `execute` replies with an error.
     package var resolution: CommandResolution { resolved.map { .command($0.takeUnretainedValue()) } ?? failedResolution }
     /// Meaningful only while `resolved` is nil.
     private var failedResolution: CommandResolution = .unknownCommand
-    /// The command that `resolution` names and that the table keeps; not counted for every item.
+    /// The command in `resolution`. The table owns it; `Unmanaged` avoids reference counting for every item.
     private var resolved: Unmanaged<Command>?
-    /// Its command's `Command.index`, if it is one.
+    /// The `Command.index` of the current item, if it is a command.
     package var commandIndex: Int? { resolved?._withUnsafeGuaranteedRef { $0.index } }
 
-    /// Of the transaction at work, on the node that has its client.
+    /// The host of the running transaction; set only on the node that has the client.
     var host: (any TransactionHost)?
 
     var table: CommandTable
     var warmer = KeyWarmer()
 
-    /// An empty state.
+    /// Creates an empty state.
     ///
     /// - Parameters:
-    ///   - seed: of the hashes; the same on all nodes of the cluster, and secret.
-    ///   - version: where the log begins: `first` wherever there is one.
+    ///   - seed: the hash seed; secret, and the same on all nodes of the cluster.
+    ///   - version: the initial cluster version. Use `first` for a state that will apply a log from its start.
     package init(seed: UInt64, table: CommandTable, version: ClusterVersion = .newest) {
         self.seed = seed
         self.table = table
@@ -102,11 +102,10 @@ package final class StateMachine {
 
     // MARK: applying
 
-    /// Begins an entry that carries commands.
+    /// Begins applying an entry that carries commands.
     ///
-    /// - Parameters:
-    ///   - payload: the entry's; must stay valid until `end`. Entries are checksummed: a payload that can't be decoded stops
-    ///     the process.
+    /// - Parameter payload: must stay valid until `end`. Entries are checksummed, so a payload that can't be decoded is a fatal
+    ///   error.
     package func begin(payload: ByteView, index: LogIndex, term: Term) {
         check(open == nil, "one entry is applied at a time")
         check(index == appliedIndex.next, "entries are applied in order, without gaps")
@@ -127,8 +126,8 @@ package final class StateMachine {
         open = OpenEntry(index: index, term: term, reader: reader)
     }
 
-    /// Moves on to the next item that must be executed, which is then `current` with `arguments` and `resolution`. False at
-    /// the entry's end.
+    /// Advances to the next item to execute and sets `current`, `arguments` and `resolution`. Returns false at the end of the
+    /// entry.
     package func nextItem() -> Bool {
         check(open != nil, "items are read between begin and end")
         // The entry is changed in place: a copy out and back for every item is expensive.
@@ -151,7 +150,7 @@ package final class StateMachine {
         runsBegun.removeAll()
     }
 
-    /// The next item that is neither repeated nor early nor of a run that is over; nil at the end.
+    /// Returns the next item, skipping duplicates, out-of-order items and items of earlier incarnations; nil at the end.
     private static func advance(
         _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ pieces: inout PieceTable,
         _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
@@ -220,11 +219,11 @@ package final class StateMachine {
         return true
     }
 
-    /// Carries out the current item. Where a script in it `isSuspended` afterwards, `goOn` follows until it is over.
+    /// Executes the current item. If `isSuspended` is true afterwards, call `goOn` until the script finishes.
     ///
     /// - Parameters:
-    ///   - reply: where the reply goes; one that discards on nodes that don't have the connection.
-    ///   - host: on the node that has it, for a transaction.
+    ///   - reply: receives the reply. Nodes that don't have the connection pass a writer that discards it.
+    ///   - host: for a transaction, on the node that has the connection.
     package func execute(reply: ReplyWriter, host: (any TransactionHost)? = nil) {
         check(open?.itemIsOpen == true, "an item is executed once")
         open?.itemIsOpen = false
@@ -242,21 +241,22 @@ package final class StateMachine {
         if execution.isObserved { execution.settle() }
     }
 
-    /// Whether the current item is one command that writes data: no script, no transaction, no claim and no read in the log.
+    /// Whether the current item is a single write command: not a script, a transaction, a logged read or one that
+    /// `claimsEntries`.
     package var isPlainWrite: Bool {
         resolved?._withUnsafeGuaranteedRef { $0.flags.contains(.write) && !$0.claimsEntries && $0.scope(of: arguments) == .write }
             ?? false
     }
 
-    /// Whether the command that was carried out last waits for data: its reply comes later, as a delivery.
+    /// Whether the last command blocked. Its reply comes later through `Deliveries`.
     package var isWaiting: Bool { execution.blocking.isBlocked }
 
-    /// The number of what the command that was carried out last hands over to its client; 0 for nothing.
+    /// The id of the pending delivery that the last command created (`Handovers`); 0 for none.
     package var handover: UInt64 { execution.blocking.handover }
 
     private func executeCommand(_ reply: ReplyWriter) {
         guard let resolved, resolved._withUnsafeGuaranteedRef({ $0.body != nil }) else {
-            // Nodes propose only what they resolved; another version's command is an error and no crash.
+            // Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
             if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command is not carried out in the log") }
             return
         }
@@ -264,7 +264,7 @@ package final class StateMachine {
         run(resolved, arguments: arguments, database: execution.item.database, reply: reply)
     }
 
-    /// Ends the entry: removes what has expired, and counts the entry as applied.
+    /// Finishes the entry: removes expired keys and advances `appliedIndex`.
     package func end() {
         guard let entry = open else {
             unreachable("an entry ends that has begun")
@@ -280,7 +280,7 @@ package final class StateMachine {
         open = nil
     }
 
-    /// Applies an entry without commands: a new leader's empty one, or a change of configuration.
+    /// Applies an entry without commands: a new leader's no-op, or a configuration change.
     package func applyEmpty(index: LogIndex, term: Term) {
         check(open == nil && index == appliedIndex.next, "entries are applied in order, without gaps")
         check(term >= appliedTerm, "terms do not go back")
@@ -288,25 +288,25 @@ package final class StateMachine {
         appliedTerm = term
     }
 
-    /// How far a node's proposals are applied: its current run, and the number of the last item.
+    /// A node's current incarnation and the number of its last applied item.
     package func lastApplied(of node: NodeID) -> (incarnation: Incarnation, number: UInt64)? {
         sessions[node].map { ($0.incarnation, $0.lastApplied) }
     }
 
-    /// The nodes whose proposals were ever applied, ascending.
+    /// The nodes that have a session, in ascending order.
     package var nodesWithRuns: [NodeID] { sessions.sessions.map(\.node) }
     package var sessionCount: Int { sessions.sessions.count }
 
     // MARK: reading
 
-    /// Carries out a command whose scope is `.read` with its arguments, at the state as it is. Changes nothing that is replicated.
+    /// Executes a read-only command against the current state. It changes no replicated state.
     ///
     /// - Parameters:
-    ///   - arguments: fit the command (`CommandTable.resolve` said so).
-    ///   - readTime: this node's time, for remaining lifetimes alone: whether a key is there, the log decides.
+    ///   - arguments: already validated by `CommandTable.resolve`.
+    ///   - readTime: used only to compute remaining TTLs. The log's time decides whether a key exists.
     ///   - random: a seed for commands that choose at random.
-    ///   - user: whose rights count (`User.id`).
-    ///   - connection: who asks, for `Deliveries.denials`.
+    ///   - user: the `User.id` whose permissions apply.
+    ///   - connection: identifies the client in `Deliveries.denials`.
     package func read(
         _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
         user: UInt64 = 0, connection: UInt64 = 0
@@ -330,7 +330,7 @@ package final class StateMachine {
         check(database >= 0 && database < execution.keyspaces.count, "a database has a number from 0 to 15")
         if execution.checksRights, execution.refuses(command.takeUnretainedValue(), arguments, .toplevel, reply) { return }
         if !command._withUnsafeGuaranteedRef({ execution.admits($0, arguments.views, reply) }) { return }
-        // Not counted, so what stands there from the command before may be gone: it is written over and never looked at.
+        // These fields are not retained. The previous command's values may dangle, so they are overwritten without being read.
         execution.arguments = arguments.views
         execution.reply = reply
         execution.select(database)

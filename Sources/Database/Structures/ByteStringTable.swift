@@ -2,8 +2,8 @@ import Base
 
 /// A hash table of byte strings, with values or without: a keyed tree in the order of the members' seeded hashes.
 ///
-/// So the order depends on the members and the seed alone, a cursor names a place in the order of hashes and stays good
-/// whatever grows or shrinks, on any node, and an entry picked by a random rank is picked fairly.
+/// The order depends only on the members and the seed. So a cursor, which is a hash position, stays valid on any node while the
+/// table grows or shrinks. Picking a random rank gives a uniformly random entry.
 @usableFromInline package struct ByteStringTable {
     @usableFromInline package var tree: KeyedTree
     @usableFromInline let seed: UInt64
@@ -37,15 +37,15 @@ import Base
     @inline(__always)
     mutating func remove(_ member: ByteView) -> Bool { tree.removeValue(hash(member, seed: seed), member) != nil }
 
-    /// Removes a member; how many bytes its value had (0 where there are no values), nil when it was not there.
+    /// Removes a member. Returns the size of its value (0 in a table without values), or nil if it did not exist.
     @inline(__always)
     mutating func removeValue(_ member: ByteView) -> Int? { tree.removeValue(hash(member, seed: seed), member) }
 
     /// Bits of a hash that a cursor names.
     private static let cursorBits: UInt64 = 48
 
-    /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the cursor to go on with, 0 at the end.
-    /// An entry that is there from the first call to the last is seen exactly once.
+    /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the next cursor, or 0 at the end.
+    /// An entry that exists from the first call to the last is seen exactly once.
     @usableFromInline func scan(from cursor: UInt64, count: Int, _ body: (KeyedLeaf, Int) -> Void) -> UInt64 {
         if cursor >> ByteStringTable.cursorBits != 0 { return 0 }
         let shift = 64 - ByteStringTable.cursorBits
@@ -54,7 +54,7 @@ import Base
         var next: UInt64 = 0
         tree.forEach(from: tree.countBelow(cursor << shift)) { leaf, index in
             let place = leaf.key(index) >> shift
-            // Members that a cursor can't tell apart come together.
+            // Members with the same cursor position are returned together.
             if seen >= count && place != last {
                 next = last + 1
                 return false

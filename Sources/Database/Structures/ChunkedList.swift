@@ -21,9 +21,9 @@ import Base
     }
 }
 
-/// A long list: packed lists of a bounded size in a counted tree. Both ends cost O(1) in practice (the way there is two or
-/// three nodes that stay in the cache), an index O(log n) and the walk through one chunk. An element larger than a
-/// chunk has a chunk of its own.
+/// A long list: packed lists of a bounded size in a counted tree. Both ends cost O(1) in practice (the path is two or three nodes
+/// that stay in the cache), an index O(log n) and the walk through one chunk. An element larger than a chunk has a chunk of its
+/// own.
 struct ChunkedList {
     var tree: CountedTree
     let limit: ListChunkLimit
@@ -67,7 +67,7 @@ struct ChunkedList {
         fits(bytes: PackedEntry.totalBytes(element), in: chunk)
     }
 
-    /// Whether a chunk has room for one more entry of so many bytes.
+    /// Whether a chunk has room for one more entry of this size.
     @inline(__always)
     private func fits(bytes: Int, in chunk: PackedList) -> Bool {
         !limit.isExceeded(bytes: chunk.byteCount + PackedList.frameBytes + bytes, count: chunk.count + 1)
@@ -84,7 +84,7 @@ struct ChunkedList {
         check(index >= 0 && index <= count, "an element is inserted at a place that exists")
         let (path, inside) = tree.path(to: index)
         let found = PackedList(page: path.leaf)
-        // The empty chunk that a list begins with takes what it gets: in a tree no chunk is empty.
+        // A list's initial empty chunk accepts any element, because a tree must not contain an empty chunk.
         if found.count == 0 || fits(element, in: found) {
             var chunk = writable(path)
             chunk.insert(
@@ -93,8 +93,8 @@ struct ChunkedList {
         } else if inside == found.count {
             keep(path, found, sibling: ChunkedList.chunk(of: element))
         } else if inside == 0 {
-            // The new chunk takes the place, the old one follows it. A shared one gets an owner more for its new place,
-            // because the commit lets go of the old one.
+            // The new chunk takes this position and the old one follows it. A shared chunk needs an extra reference, because
+            // `commit` releases the old leaf.
             if path.isLeafShared { found.page.retain() }
             tree.commit(path, leaf: ChunkedList.chunk(of: element), sibling: found.page)
         } else {
@@ -102,9 +102,9 @@ struct ChunkedList {
         }
     }
 
-    /// Adds an element, whose entry takes `body` bytes without its backward length, at an end without noting the way there: the usual
-    /// case, in which nobody shares it and the chunk at its end has room. False where that is not so, and nothing was done. The list is
-    /// then what `insert` would have made of it.
+    /// The fast path for pushing at either end, without building a `TreePath`. It applies if no page on the path is shared and
+    /// the end chunk has room; otherwise it does nothing and returns false. The result is the same as with `insert`. `body` is
+    /// the entry's size without its backward length.
     @inline(__always)
     func pushInPlace(_ element: PackedElement, bodyBytes body: Int, atHead: Bool) -> Bool {
         var node = CountedNode(page: root)
@@ -128,13 +128,14 @@ struct ChunkedList {
         }
     }
 
-    /// Leaves the path's chunk as it is and puts `sibling` behind it.
+    /// Leaves the path's chunk unchanged and inserts `sibling` after it.
     private mutating func keep(_ path: TreePath, _ chunk: PackedList, sibling: Page) {
         if path.isLeafShared { chunk.page.retain() }
         tree.commit(path, leaf: chunk.page, sibling: sibling)
     }
 
-    /// Cuts a full chunk where the element comes in; the element goes to the shorter part if it fits there, else between.
+    /// Splits a full chunk at the insertion point. The element goes into a part that has room, preferably the shorter, or into a
+    /// new chunk between them.
     private mutating func insertCutting(_ element: PackedElement, path: TreePath, inside: Int, index: Int) {
         var left = writable(path)
         var right = left.split(atIndex: inside)
@@ -150,7 +151,7 @@ struct ChunkedList {
         tree.commit(between, leaf: ChunkedList.chunk(of: element), sibling: between.leaf)
     }
 
-    /// Puts another element in the place of element `index`.
+    /// Replaces element `index`.
     mutating func set(_ index: Int, to element: PackedElement) {
         check(index >= 0 && index < count, "an element that exists is replaced")
         let (path, inside) = tree.path(to: index)
@@ -177,7 +178,7 @@ struct ChunkedList {
             let found = PackedList(page: path.leaf)
             let here = min(left, found.count - inside)
             if here == found.count {
-                // Nothing of the chunk stays, so nothing of it is copied.
+                // The whole chunk is removed, so it need not be copied.
                 if !path.isLeafShared { found.page.release() }
                 tree.commit(path, leaf: PackedList(room: 0).page, mayShrink: true)
             } else {
@@ -189,7 +190,7 @@ struct ChunkedList {
         }
     }
 
-    /// Stops the process where the list is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(root.kind == .inner && root.level >= 1, "a chunked list has an inner root")
         tree._checkInvariants { page in

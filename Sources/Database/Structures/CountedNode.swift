@@ -3,14 +3,14 @@ import Base
 /// An inner page of a counted tree: for each child its page, the number of elements below it and, in trees with keys,
 /// the smallest key below it.
 ///
-/// Layout behind the page header (count = children, level = height above the leaves): 16 total elements (Int), 24 three
-/// arrays of equal capacity: keys (UInt64), children (pointers), counts (Int).
+/// Layout after the page header (count = children, level = height above the leaves): 16 total elements (Int), 24 three arrays of
+/// equal capacity: keys (UInt64), children (pointers), counts (Int).
 @usableFromInline struct CountedNode {
     @usableFromInline let page: Page
 
     /// The most children of a node. With 64, a million elements in leaves of about 60 need two levels.
     static let childrenMax = 64
-    /// Below this a node looks for a neighbour to merge with.
+    /// A node with fewer children tries to merge with a neighbour.
     static let childrenMin = 16
 
     @inlinable @inline(__always) init(page: Page) { self.page = page }
@@ -53,11 +53,11 @@ import Base
         return counts.load(fromByteOffset: 8 * index, as: Int.self)
     }
 
-    /// Asks for the count of child `index`.
+    /// Prefetches the count of child `index`.
     @inline(__always)
     func warmCount(_ index: Int) { prefetch(counts + 8 * index, lines: 1) }
 
-    /// Puts another page, or the same one changed, in the place of child `index`. Owners are the caller's business.
+    /// Replaces or updates child `index`. The caller handles reference counts.
     @inline(__always)
     func set(_ index: Int, child: Page, key: UInt64, count elements: Int) {
         check(index >= 0 && index < count, "a child is named by an index that exists")
@@ -67,14 +67,14 @@ import Base
         counts.storeBytes(of: elements, toByteOffset: 8 * index, as: Int.self)
     }
 
-    /// Says where child `index` is now.
+    /// Updates the address of child `index`.
     @inline(__always)
     func setChild(_ index: Int, _ child: Page) {
         check(index >= 0 && index < count, "a child is named by an index that exists")
         children.storeBytes(of: child.start, toByteOffset: 8 * index, as: UnsafeMutableRawPointer.self)
     }
 
-    /// Counts elements more (or less) below child `index`.
+    /// Adjusts the element count of child `index`.
     @inline(__always)
     func add(_ change: Int, below index: Int) {
         counts.storeBytes(of: count(index) + change, toByteOffset: 8 * index, as: Int.self)
@@ -89,14 +89,13 @@ import Base
         return sum
     }
 
-    /// The child that holds element `rank` and the rank inside of that child. A rank behind the last element is behind the last
-    /// element of the last child.
+    /// The child that holds element `rank`, and the rank within it. A rank past the end maps to the end of the last child.
     @inlinable @inline(__always)
     func child(holding rank: Int) -> (index: Int, rest: Int) {
         var rest = rank
         let last = count - 1
         if rank * 2 > total {
-            // From the end: pushes and pops there look at one child.
+            // Search from the end, so that pushes and pops there look at only one child.
             var before = total
             var index = last
             while index > 0 {
@@ -120,7 +119,7 @@ import Base
     @inlinable @inline(__always)
     func childrenBelow(_ key: UInt64) -> Int { countBelow(key, from: keys, count: count, stride: 8) }
 
-    /// A node with the children in `range`; they get one owner more.
+    /// A new node with the children in `range`, which it retains.
     func copied(_ range: Range<Int>, room: Int) -> CountedNode {
         let copy = CountedNode(level: page.level, room: room)
         copy.take(from: self, range)
@@ -128,7 +127,7 @@ import Base
         return copy
     }
 
-    /// Appends entries of `other` without touching the owners of their children.
+    /// Appends children of `other` without changing their reference counts.
     func take(from other: CountedNode, _ range: Range<Int>) {
         let start = count
         check(start + range.count <= room, "a node has room for the children it takes")
@@ -141,8 +140,8 @@ import Base
         total += sum
     }
 
-    /// Inserts a child, whose one count moves into the node. Returns the node, at another place where it had to grow. The
-    /// node must have one owner.
+    /// Inserts a child and takes over its reference. Returns the node, which moves if it has to grow. The node must not be
+    /// shared.
     func inserting(_ child: Page, key: UInt64, count elements: Int, at index: Int) -> CountedNode {
         check(index >= 0 && index <= count && page.isUnique, "a child is inserted at a place that exists, by the only owner")
         var node = self
@@ -163,7 +162,7 @@ import Base
 
     private func count(after index: Int, in node: CountedNode) -> Int { node.count - index }
 
-    /// Takes child `index` out of the node. Its owner is the caller's business.
+    /// Removes child `index`. The caller handles its reference count.
     func remove(at index: Int) {
         total -= count(index)
         let after = count - index - 1

@@ -1,26 +1,26 @@
 import Base
 
-/// The way from the root of a counted tree to one leaf, for a change that goes back up the same way.
+/// The path from the root of a counted tree to one leaf, so that a change can propagate back up.
 struct TreePath {
     struct Step {
         var node: Page
         var index: Int32
-        /// Whether the node, or one above it, has another owner: then it is replaced, not changed.
+        /// Whether this node or an ancestor is shared, and so must be copied instead of changed.
         var isShared: Bool
     }
 
-    /// With 16 children a node, the least after merging, this is more leaves than fit in memory.
+    /// Even with the minimum of 16 children per node, this depth allows more leaves than fit in memory.
     static let depthMax = 9
 
     private var steps: InlineArray<9, Step>
     private(set) var depth = 0
     /// The leaf at the end.
     private(set) var leaf: Page
-    /// Whether the leaf, or a node above it, has another owner.
+    /// Whether the leaf or an ancestor is shared.
     private(set) var isLeafShared: Bool
-    /// Whether the way took the first child everywhere.
+    /// Whether the path took the first child at every level.
     private(set) var isFirst = true
-    /// Whether the way took the last child everywhere.
+    /// Whether the path took the last child at every level.
     private(set) var isLast = true
 
     @inline(__always)
@@ -31,7 +31,7 @@ struct TreePath {
         isLeafShared = !root.isUnique
     }
 
-    /// The same way as a short note of it.
+    /// Expands the compact form of a path.
     init(root: Page, _ way: TreeWay) {
         self.init(root: root)
         for level in 0..<way.depth { descend(way[level]) }
@@ -40,7 +40,7 @@ struct TreePath {
 
     @inline(__always) subscript(level: Int) -> Step { steps[level] }
 
-    /// Goes down to child `index` of the node at which the way ends so far.
+    /// Extends the path to child `index` of its last node.
     @inline(__always)
     mutating func descend(_ index: Int) {
         check(depth < TreePath.depthMax, "a tree is not deeper than its limit")
@@ -54,8 +54,8 @@ struct TreePath {
     }
 }
 
-/// What trees of all leaves have in common: a root that is a leaf or a `CountedNode`, counts on the way down, and how a
-/// changed leaf is put back. (A B+-tree without links between leaves, so that a record can share any part of it.)
+/// The B+-tree logic shared by all leaf types: a root that is a leaf or a `CountedNode`, element counts per subtree, and
+/// copy-on-write updates. Leaves are not linked to each other, so a point-in-time view can share any subtree.
 @usableFromInline struct CountedTree {
     @usableFromInline var root: Page
     /// The lowest level that the root may have: 1 keeps an inner root above a single leaf.
@@ -91,7 +91,7 @@ struct TreePath {
     /// Number of elements.
     @inlinable @inline(__always) var count: Int { CountedTree.total(root) }
 
-    /// The leaf that holds element `rank`, and the index there. With `rank == count`: behind the last element.
+    /// The leaf that holds element `rank`, and the index there. `rank == count` gives the position after the last element.
     @inlinable @inline(__always)
     func locate(_ rank: Int) -> (leaf: Page, index: Int) {
         var page = root
@@ -105,7 +105,7 @@ struct TreePath {
         return (page, rest)
     }
 
-    /// The way to the leaf that holds element `rank`, and the index there.
+    /// The path to the leaf that holds element `rank`, and the index there.
     @inline(__always)
     func path(to rank: Int) -> (path: TreePath, index: Int) {
         var path = TreePath(root: root)
@@ -118,11 +118,11 @@ struct TreePath {
         return (path, rest)
     }
 
-    /// Puts a changed leaf back: `leaf` in the place of the path's leaf, `sibling` (where it was cut in two) behind it. A leaf that
-    /// has become empty is dropped. Nodes that have other owners are replaced by copies on the way up.
+    /// Stores a changed leaf: `leaf` replaces the path's leaf, followed by `sibling` if it was split. An empty leaf is dropped.
+    /// Shared nodes are copied on the way up.
     ///
-    /// Who changed a leaf that the path calls shared changed a copy; this lets go of the old one. A leaf that was not shared
-    /// was changed in place, or moved and freed, by its only owner.
+    /// If the path's leaf is shared, the caller must have changed a copy, and this releases the original. Otherwise the caller
+    /// changed the leaf in place, or moved and freed it.
     @inline(__always)
     mutating func commit(_ path: TreePath, leaf: Page, sibling: Page? = nil, mayShrink: Bool = false) {
         if sibling == nil, !path.isLeafShared, !mayShrink || keepsShape(path, leaf: leaf) {
@@ -132,8 +132,8 @@ struct TreePath {
         }
     }
 
-    /// Puts a leaf back that was changed in place or moved by its only owner: `change` elements have come or gone, not the first
-    /// one, and it neither merges nor splits.
+    /// Stores an unshared leaf that was changed in place or moved. Its count changed by `change`, its first element is the same,
+    /// and it needs no merge or split.
     @inline(__always)
     mutating func commit(_ way: TreeWay, leaf: Page, change: Int) {
         check(!way.isShared, "only what nobody else has is changed in place")
@@ -155,7 +155,7 @@ struct TreePath {
         }
     }
 
-    /// Whether `commitShape` would merge nothing: neither the leaf nor a node on the way is so small that it looks for a neighbour.
+    /// Whether `commitShape` would merge nothing, because neither the leaf nor a node on the path is small enough.
     private func keepsShape(_ path: TreePath, leaf: Page) -> Bool {
         if path.depth > 0, leaf.count == 0 || isSmall(leaf) { return false }
         var level = 1
@@ -166,7 +166,7 @@ struct TreePath {
         return true
     }
 
-    /// The usual case of `commit`: nobody shares the way, and no child comes or goes.
+    /// The usual case of `commit`: the path is not shared, and no child is added or removed.
     private mutating func commitInPlace(_ path: TreePath, leaf: Page) {
         var child = leaf
         var level = path.depth
@@ -248,8 +248,8 @@ struct TreePath {
         }
     }
 
-    /// Cuts a node that has too many children; returns the right part. At the end of the tree nearly all stay, as growth goes on
-    /// behind.
+    /// Splits an overfull node and returns the right part. At the end of the tree the left part stays nearly full, because
+    /// appends will continue on the right.
     private static func split(_ node: inout CountedNode, atEnd: Bool) -> Page {
         let count = node.count
         let middle = atEnd ? count - 2 : count / 2
@@ -282,7 +282,7 @@ struct TreePath {
         switch page.kind {
         case .inner: page.count < CountedNode.childrenMin
         case .keyedLeaf: KeyedLeaf(page: page).liveBytes < KeyedLeaf.bytesMin
-        // What a node of a stream holds is part of the state: it goes as a whole.
+        // A stream's node boundaries are part of the state, so its nodes are never merged.
         case .streamNode, .streamGroup: false
         default: !chunkLimit.isExceeded(bytes: PackedList(page: page).byteCount * 4, count: page.count * 4)
         }
@@ -316,8 +316,8 @@ struct TreePath {
         }
     }
 
-    /// Frees the last parts of a tree that nobody uses any more, children of the root, until `budget` elements are gone. True when
-    /// what is left can go at once.
+    /// Frees the root's last children in an unused tree until `budget` elements are gone. Returns true when the rest can be freed
+    /// at once.
     static func discard(_ root: inout Page, budget: inout Int) -> Bool {
         while root.kind == .inner && root.isUnique {
             if budget <= 0 { return false }
@@ -339,7 +339,7 @@ struct TreePath {
         return true
     }
 
-    /// Stops the process where the tree is not what it must be. `checkLeaf` looks at each leaf.
+    /// Crashes if an invariant is violated. Calls `checkLeaf` for each leaf.
     func _checkInvariants(_ checkLeaf: (Page) -> Void) {
         CountedTree.checkPage(root, isRoot: true, checkLeaf)
     }

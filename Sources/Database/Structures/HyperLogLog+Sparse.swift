@@ -2,14 +2,14 @@ import Base
 
 /// One opcode of the sparse form.
 package struct SparseOpcode {
-    /// What the registers are.
+    /// The value of the registers.
     package let value: UInt8
     /// Registers that it covers.
     package let count: Int
     /// Bytes that it takes.
     package let bytes: Int
 
-    /// The longest stretch of zeros in one byte, and of a value.
+    /// The longest run that one byte encodes: of zeros, and of another value.
     static let zerosMax = 64
     static let valuesMax = 4
     /// The largest value.
@@ -36,7 +36,7 @@ package struct SparseOpcode {
     }
 }
 
-/// What takes the place of one opcode: three at most, of five bytes together.
+/// The opcodes that replace one opcode: at most three, of five bytes in total.
 private struct SparseReplacement {
     private var bytes: UInt64 = 0
     private(set) var count = 0
@@ -60,7 +60,7 @@ private struct SparseReplacement {
         }
     }
 
-    /// Takes the place of an opcode of `old` bytes.
+    /// Replaces the opcode of `old` bytes at `place`.
     func replace(_ old: Int, at place: Int, of target: inout [UInt8]) {
         check(place >= 0 && place + old <= target.count && count > 0, "what is replaced is there")
         let rest = target.count - place - old
@@ -124,27 +124,27 @@ extension HyperLogLog {
         return .changed
     }
 
-    /// Where the opcode of a register stands.
+    /// The location of a register's opcode.
     private struct Found {
         var opcode: SparseOpcode
         var place: Int
         /// The first register that it covers.
         var first: Int
-        /// Where the opcode before it stands, or itself where it is the first.
+        /// The offset of the previous opcode, or its own if it is the first.
         var previous: Int
         /// Where the search for a greater register can begin.
         var start: SparsePlace
     }
 
-    /// The value of a register of the sparse form, and where the search for it can begin again; nil where the bytes are damaged on the way
-    /// to it. As `find` without what a change needs, as most elements that are added change nothing.
+    /// A register's value in the sparse form, and where a later search for it can start; nil if the bytes before it are corrupt.
+    /// A cheaper, read-only `find`, because most added elements change nothing.
     package static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePlace)? {
         check(register >= 0 && register < registers, "a register is named by its number")
-        // As far back as `find` begins a search again.
+        // Go back as far as `find` does for its restart position.
         guard let start = covering(bytes, max(0, register - 2 * SparseOpcode.valuesMax), from: .first),
             let found = covering(bytes, register, from: start), let opcode = SparseOpcode(bytes, at: found.place)
         else { return nil }
-        // An opcode that reaches behind the last register is damage.
+        // An opcode that extends past the last register is corrupt.
         return found.register + opcode.count <= registers ? (opcode.value, start) : nil
     }
 
@@ -186,11 +186,11 @@ extension HyperLogLog {
                 covered = (Int(byte & 0x3F) << 8 | Int(bytes.start.load(fromByteOffset: place + 1, as: UInt8.self))) + 1
                 length = 2
             }
-            // What covers more than one register that is not 0 covers four at most. So what is joined with the opcode that is found, now
-            // or later, begins behind this place, and a search for a greater register can begin here.
+            // A non-zero opcode covers at most four registers. So anything that is merged with the found opcode, now or later,
+            // starts after this position, and a search for a greater register can start here.
             if first + 2 * SparseOpcode.valuesMax <= register { start = SparsePlace(place: place, register: first) }
             if register < first + covered {
-                // An opcode that reaches behind the last register can't be cut into valid ones.
+                // An opcode that extends past the last register can't be split into valid ones.
                 guard first + covered <= registers, let opcode = SparseOpcode(bytes, at: place) else { return nil }
                 return Found(opcode: opcode, place: place, first: first, previous: previous, start: start)
             }
@@ -201,7 +201,7 @@ extension HyperLogLog {
         return nil
     }
 
-    /// Makes one of opcodes with equal values behind one another, as far as five of them from `start` on, as Redis does.
+    /// Merges adjacent opcodes with equal values, looking at up to five from `start`, as Redis does.
     private static func joinNeighbours(_ bytes: inout [UInt8], from start: Int) {
         var place = start
         var left = 5

@@ -1,7 +1,7 @@
 import Base
 
-/// The HyperLogLog values that PFADD and its like keep in strings, in Redis's own representation, so that a value moved between
-/// the two counts the same.
+/// The HyperLogLog values that the PF commands keep in strings, in Redis's own representation, so that a value moved between the
+/// two counts the same.
 ///
 ///     header     "HYLL", UInt8 encoding (0 dense, 1 sparse), 3 bytes unused, UInt64 cached count (highest bit set: not valid)
 ///     dense      16384 registers of 6 bits, low bits first
@@ -10,21 +10,21 @@ import Base
 ///                01xxxxxx yyyyyyyy   xy + 1 registers that are 0
 ///                1vvvvvxx            x + 1 registers that are v + 1
 ///
-/// All of it is untrusted: SET can put any bytes there. Nothing here reads past the end, and what can't be is reported.
+/// All of it is untrusted: SET can put any bytes there. Nothing here reads past the end, and corrupt data is reported.
 ///
-/// Sources: the format's description in Redis's hyperloglog.c; Flajolet et al., 2007; Heule et al., 2013; the estimator is from Ertl, "New
-/// cardinality estimation algorithms for HyperLogLog sketches", 2017.
+/// Sources: the format's description in Redis's hyperloglog.c; Flajolet et al., 2007; Heule et al., 2013; the estimator is from
+/// Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", 2017.
 @usableFromInline package enum HyperLogLog {
     @inlinable package static var registers: Int { 16384 }
     @inlinable package static var headerBytes: Int { 16 }
     /// Bytes of the dense form.
     @usableFromInline package static let denseBytes = headerBytes + registers * 6 / 8
-    /// Bits of the hash behind those that choose the register; the largest register is one more.
+    /// The hash bits left after those that select the register. The largest register value is one more.
     static let hashBits = 50
 
     // MARK: the header
 
-    /// Whether the bytes claim to be a HyperLogLog: the right beginning, and the right length where the form has one.
+    /// Whether the bytes have a HyperLogLog header and, if dense, the right length.
     package static func isValid(_ bytes: ByteView) -> Bool {
         if bytes.count < headerBytes || bytes.integer(at: 0, as: UInt32.self) != 0x4C4C_5948 { return false }
         return bytes[4] == 0 ? bytes.count == denseBytes : bytes[4] == 1
@@ -33,13 +33,13 @@ import Base
     /// Whether valid bytes have the dense form.
     package static func isDense(_ bytes: ByteView) -> Bool { bytes[4] == 0 }
 
-    /// The count that is noted in the header; nil where it is marked as not valid.
+    /// The count cached in the header; nil if it is marked invalid.
     package static func cachedCount(_ bytes: ByteView) -> UInt64? {
         let word = bytes.integer(at: 8, as: UInt64.self)
         return word >> 63 == 0 ? word : nil
     }
 
-    /// Marks the noted count as not valid.
+    /// Marks the cached count as invalid.
     package static func invalidateCount(_ bytes: UnsafeMutableRawBufferPointer) { bytes[15] |= 0x80 }
 
     /// An empty one, in sparse form.
@@ -51,7 +51,7 @@ import Base
 
     // MARK: elements
 
-    /// The register that an element belongs to, and the least that it makes of it: the place of the first 1 in its hash.
+    /// An element's register, and the value to raise it to: the position of the first 1 bit in the rest of its hash.
     package static func place(of element: ByteView) -> (register: Int, value: UInt8) {
         let hash = murmur(element)
         let rest = hash >> 14 | 1 << UInt64(hashBits)
@@ -118,7 +118,7 @@ import Base
         }
     }
 
-    /// Calls `body` with each stretch of equal registers; false where the bytes don't cover the registers exactly.
+    /// Calls `body` with each run of equal registers; false if the bytes don't cover the registers exactly.
     @inline(__always)
     static func forEachRun(_ bytes: ByteView, _ body: (_ value: UInt8, _ count: Int) -> Void) -> Bool {
         if isDense(bytes) {
@@ -138,11 +138,11 @@ import Base
 
     // MARK: counting
 
-    /// How many registers have each value: four columns, so that equal registers one after another do not wait for each other.
+    /// How many registers have each value. It has four columns, so that consecutive equal registers don't stall on one counter.
     private struct Histogram {
         private let counts: UnsafeMutablePointer<Int32>
 
-        /// Calls `body` with a histogram of nothing so far.
+        /// Calls `body` with an empty histogram.
         static func with<Result>(_ body: (Histogram) -> Result) -> Result {
             withUnsafeTemporaryAllocation(of: Int32.self, capacity: 256) { space in
                 space.initialize(repeating: 0)
@@ -187,8 +187,8 @@ import Base
         }
     }
 
-    /// Counts the registers of a sparse form; false where its bytes don't cover them exactly. As `forEachRun`, for speed without what a
-    /// caller of that gets to see.
+    /// Adds the registers of a sparse form to the histogram; false if its bytes don't cover them exactly. A faster special case
+    /// of `forEachRun`.
     private static func addSparse(_ bytes: ByteView, to histogram: Histogram) -> Bool {
         var place = bytes.start + headerBytes
         let end = bytes.start + bytes.count
@@ -212,7 +212,7 @@ import Base
         return zeros + values == registers
     }
 
-    /// The estimated number of elements of registers one by one.
+    /// The estimated number of elements, from one byte per register.
     package static func count(registers: [UInt8]) -> UInt64 {
         check(registers.count == self.registers, "all registers are counted")
         return Histogram.with { histogram in
@@ -232,7 +232,7 @@ import Base
         }
     }
 
-    /// Raises `target` to the registers of a value; false where it is damaged, and then `target` is worth nothing.
+    /// Merges a value's registers into `target`. Returns false if the value is corrupt; `target` is then unusable.
     package static func merge(_ bytes: ByteView, into target: inout [UInt8]) -> Bool {
         check(target.count == registers, "all registers are merged")
         return target.withUnsafeMutableBufferPointer { target in
@@ -272,7 +272,7 @@ import Base
         let m = Double(registers)
         var z = m * tau((m - Double(histogram[hashBits + 1])) / m)
         var value = hashBits
-        // Half of nothing is nothing.
+        // Skip leading empty buckets: halving zero changes nothing.
         while z == 0, value > 0, histogram.isEmpty(value) { value -= 1 }
         while value > 0 {
             z += Double(histogram[value])
@@ -281,7 +281,7 @@ import Base
         }
         z += m * sigma(Double(histogram[0]) / m)
         let estimate = 0.721347520444481703680 * m * m / z
-        // Registers that no hash can make give no number; Redis answers with what its processor makes of it.
+        // Register values that no hash can produce give no valid estimate. Redis returns the result of the CPU's conversion.
         if !(estimate < 9_223_372_036_854_774_784) { return 1 << 63 }
         let whole = UInt64(estimate)
         return estimate - Double(whole) >= 0.5 ? whole + 1 : whole

@@ -3,7 +3,7 @@ import Base
 /// A sorted set of integers in one page, each in as few bytes (2, 4 or 8) as the widest of them needs: the small form of
 /// sets whose members all are integers.
 ///
-/// Layout behind the page header (level = bytes of one integer): 16 on, the integers, ascending, little-endian.
+/// Layout after the page header (level = bytes of one integer): 16 on, the integers, ascending, little-endian.
 @usableFromInline struct IntegerSet {
     @usableFromInline var page: Page
 
@@ -84,7 +84,7 @@ import Base
         return index < count && self[index] == value
     }
 
-    /// Makes this the only owner of the page: copies it where a record holds it too.
+    /// Copies the page if it is shared, for example with an open view.
     mutating func makeUnique() {
         if page.isUnique { return }
         let old = page
@@ -142,7 +142,7 @@ import Base
         return true
     }
 
-    /// Stops the process where the set is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .integerSet, "an integer set lives in a page of its kind")
         check(width == 2 || width == 4 || width == 8, "integers have two, four or eight bytes")

@@ -1,6 +1,6 @@
 import Base
 
-/// A byte string on its way into a keyed leaf; `blob` where a page with the bytes exists already and is to be shared.
+/// A byte string to insert into a keyed leaf. `blob` is an existing page with these bytes that should be shared.
 struct KeyedElement {
     let bytes: ByteView
     let blob: Page?
@@ -13,23 +13,23 @@ struct KeyedElement {
 
 /// A leaf of a keyed tree: entries of a 64-bit key and a member, and in maps a value, sorted by (key, member bytes).
 ///
-/// Slots (key and place of the entry) stand in order at the front, entries are written from the end downwards in the order in
-/// which they came. What is removed leaves waste, which is squeezed out when the page is rebuilt. An element longer than
-/// the tree's limit is a pointer to a blob.
+/// It is a slotted page: sorted slots (key and entry position) are at the front, and entries grow down from the end in insertion
+/// order. Removed entries leave waste, which is compacted when the page is rebuilt. An element longer than the tree's limit is a
+/// pointer to a blob.
 ///
-/// Layout behind the page header (level = 1 in maps): 16 bytes of entries, waste included (UInt32), 20 waste (UInt32), 24
-/// slots of 10 bytes: key (UInt64), distance of the entry from the end of the page (UInt16). An element is a length byte and
-/// so many bytes, or 255 and a pointer.
+/// Layout after the page header (level = 1 in maps): 16 bytes of entries, waste included (UInt32), 20 waste (UInt32), 24 slots of
+/// 10 bytes: key (UInt64), distance of the entry from the end of the page (UInt16). An element is a length byte and that many
+/// bytes, or 255 and a pointer.
 @usableFromInline package struct KeyedLeaf {
     @usableFromInline package var page: Page
 
     @inlinable static var slotsOffset: Int { 24 }
     @inlinable static var slotBytes: Int { 10 }
-    /// The longest element that can stand in a leaf.
+    /// The longest element that can be stored inline.
     @inlinable static var inlineBytesMax: Int { 254 }
-    /// A leaf is cut in two before it holds more.
+    /// A leaf is split before it exceeds this size.
     @inlinable static var bytesMax: Int { 2048 }
-    /// Below this a leaf looks for a neighbour to merge with.
+    /// A smaller leaf tries to merge with a neighbour.
     static let bytesMin = 512
 
     @inlinable @inline(__always) init(page: Page) { self.page = page }
@@ -55,7 +55,7 @@ struct KeyedElement {
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 20, as: UInt32.self) }
     }
 
-    /// Bytes that the entries need, without waste and room.
+    /// The size of the entries and slots, without waste and free space.
     @inline(__always) var liveBytes: Int { heapBytes - waste + count * KeyedLeaf.slotBytes }
 
     @inlinable @inline(__always)
@@ -144,7 +144,7 @@ struct KeyedElement {
         let start = lowerBound(key)
         if start == count || self.key(start) != key { return (start, false) }
         if start + 1 == count || self.key(start + 1) != key {
-            // One entry has the key, as a rule.
+            // Usually only one entry has the key.
             let order = self.member(start).compare(member)
             return (order < 0 ? start + 1 : start, order == 0)
         }
@@ -153,7 +153,7 @@ struct KeyedElement {
 
     @usableFromInline func lowerBoundAmongEqual(_ key: UInt64, _ member: ByteView, from start: Int) -> (index: Int, isEqual: Bool)
     {
-        // The front of a queue first.
+        // Check the first entry first, which is the common case for a queue.
         let order = self.member(start).compare(member)
         if order >= 0 { return (start, order == 0) }
         var low = start + 1
@@ -237,7 +237,7 @@ struct KeyedElement {
             (target + 1).copyMemory(from: value.start, byteCount: value.count)
             return
         }
-        // Another length: the entry is written again. Its member is kept aside meanwhile; `value` never lies in this page.
+        // The length differs, so rewrite the entry. Copy its member aside first; `value` never points into this page.
         let key = self.key(index)
         let blob = memberBlob(index)
         blob?.retain()
@@ -254,7 +254,7 @@ struct KeyedElement {
         squeeze()
     }
 
-    /// Writes an entry below the others and lets slot `index` name it.
+    /// Writes an entry below the others and points slot `index` to it.
     private func writeEntry(at index: Int, member: KeyedElement, value: ByteView, inlineMax: Int) {
         let bytes = self.bytes(of: member, value, inlineMax: inlineMax)
         heapBytes += bytes
@@ -301,7 +301,7 @@ struct KeyedElement {
         }
     }
 
-    /// Counts the bytes of entry `index` as free: at once where it was the last one written.
+    /// Frees the bytes of entry `index`. They are reusable at once if it was written last, and are waste otherwise.
     private func discard(_ index: Int) {
         let pointer = entry(index)
         let bytes = entryBytes(pointer)
@@ -314,7 +314,7 @@ struct KeyedElement {
         replace(with: rebuilt(0..<count, extra: bytes))
     }
 
-    /// Gives waste back when it is a third of the page.
+    /// Compacts the page if a third of it is waste, or if it is large and half empty.
     private mutating func squeeze() {
         if waste * 3 < page.capacity && (page.capacity <= 256 || liveBytes * 2 > page.capacity) { return }
         if page.capacity <= 96 { return }
@@ -338,7 +338,7 @@ struct KeyedElement {
         return copy
     }
 
-    /// Appends entries of another leaf of the same kind; their blobs get one owner more.
+    /// Appends entries of another leaf of the same kind, and retains their blobs.
     func copyEntries(of other: KeyedLeaf, _ range: Range<Int>) {
         if range.isEmpty { return }
         let start = count
@@ -364,7 +364,7 @@ struct KeyedElement {
             KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries do not meet")
     }
 
-    /// The fast way for a whole leaf without waste: distances from the end stay the same.
+    /// The fast path for a whole leaf without waste: distances from the end stay the same.
     private func copyHeap(of other: KeyedLeaf) {
         heapBytes = other.heapBytes
         check(
@@ -388,7 +388,7 @@ struct KeyedElement {
         }
     }
 
-    /// Stops the process where the leaf is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .keyedLeaf && page.level <= 1, "a leaf lives in a page of its kind")
         check(

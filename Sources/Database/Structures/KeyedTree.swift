@@ -2,13 +2,13 @@ import Base
 
 /// Entries sorted by (64-bit key, member bytes), with optional values: the large form of sets, hashes and sorted sets.
 ///
-/// The key is what gives the order its meaning: the seeded hash of the member (`ByteStringTable`), or a score
-/// (`OrderedTable`). Finding, inserting, removing, the rank of an entry and the entry at a rank cost O(log n) with a base of
-/// about 40 to 60: two node visits at ten thousand entries, three at a million. It grows and shrinks by one leaf at a time,
-/// so no single change is long, and a record of it is one count on the root.
+/// The key defines the order. It is the seeded hash of the member (`ByteStringTable`), or a score (`OrderedTable`). Finding,
+/// inserting, removing, the rank of an entry and the entry at a rank cost O(log n) with a base of about 40 to 60: two node visits
+/// at ten thousand entries, three at a million. It grows and shrinks by one leaf at a time, so no single change takes long. A
+/// point-in-time copy costs one reference count on the root.
 @usableFromInline package struct KeyedTree {
     @usableFromInline var tree: CountedTree
-    /// The longest element that stands in a leaf; longer ones are blobs.
+    /// The longest element stored inline; longer ones are blobs.
     @usableFromInline let inlineMax: Int
 
     /// A handle on an existing tree.
@@ -28,11 +28,11 @@ import Base
     /// Number of entries.
     @inlinable @inline(__always) var count: Int { tree.count }
 
-    /// Whether the tree is larger than what the processor's first cache keeps of it.
+    /// Whether the tree is too large for the L1 cache.
     @inlinable @inline(__always) var isLarge: Bool { count > 1 << 11 }
 
-    /// Asks for what a search in a page looks at: its header and the keys of a node, or the slots of a leaf. Of a leaf in a tree that no
-    /// cache keeps, for all of it: the entry that is found would be waited for, too.
+    /// Prefetches what a search in a page reads: the header and a node's keys or a leaf's slots. In a tree too large for any
+    /// cache it prefetches the whole leaf, because the matching entry would also miss.
     @inlinable @inline(__always)
     func warm(_ page: Page, below node: CountedNode) {
         prefetch(page.start, lines: KeyedTree.slotLines)
@@ -67,7 +67,7 @@ import Base
     {
         var low = below
         var high = key == .max ? node.count : node.childrenBelow(key + 1)
-        // What is used as a queue is asked for at its front, and need not go through the middle.
+        // Check the front first, which is the common case for a queue.
         if low < high, firstMember(node.child(low)).compare(member) > 0 { return max(low - 1, 0) }
         if low + 1 < high, firstMember(node.child(low + 1)).compare(member) > 0 { return low }
         while low < high {
@@ -129,7 +129,7 @@ import Base
         return (KeyedLeaf(page: leaf), index)
     }
 
-    /// Calls `body` with the entries whose keys are `key` or greater, in ascending order, until it answers false.
+    /// Calls `body` with the entries whose keys are `key` or greater, in ascending order, until it returns false.
     @inline(__always)
     func forEach(fromKey key: UInt64, _ body: (KeyedLeaf, Int) -> Bool) {
         var page = root
@@ -145,7 +145,7 @@ import Base
         forEach(from: before + leaf.count, limit: count - before - leaf.count, body)
     }
 
-    /// Calls `body` with up to `limit` entries from `rank` on in ascending order, until it answers false.
+    /// Calls `body` with up to `limit` entries from `rank` on in ascending order, until it returns false.
     @inlinable @inline(__always)
     package func forEach(from rank: Int = 0, limit: Int = .max, _ body: (KeyedLeaf, Int) -> Bool) {
         var rank = rank
@@ -160,7 +160,7 @@ import Base
         }
     }
 
-    /// Calls `body` with up to `limit` entries from `rank` on in descending order, until it answers false.
+    /// Calls `body` with up to `limit` entries from `rank` on in descending order, until it returns false.
     @inlinable @inline(__always)
     func forEachReversed(from rank: Int, limit: Int = .max, _ body: (KeyedLeaf, Int) -> Bool) {
         var rank = rank
@@ -177,7 +177,7 @@ import Base
 
     // MARK: Changing
 
-    /// The way to where (`key`, `member`) is or would be.
+    /// The path to where (`key`, `member`) is or would be.
     @inline(__always)
     private func way(_ key: UInt64, _ member: ByteView) -> TreeWay {
         var way = TreeWay(root: root)
@@ -188,14 +188,14 @@ import Base
             way.descend(index)
             if isLarge {
                 warm(way.leaf, below: node)
-                // What the change will be noted in afterwards.
+                // Prefetch the count that the change will update.
                 node.warmCount(index)
             }
         }
         return way
     }
 
-    /// The path's leaf, or a copy where another owner has it too.
+    /// The path's leaf, or a copy if it is shared.
     @inline(__always)
     private func writable(_ path: TreePath) -> KeyedLeaf {
         let leaf = KeyedLeaf(page: path.leaf)
@@ -205,7 +205,7 @@ import Base
     /// What `put` found.
     package enum Put: Equatable {
         case inserted
-        /// There was an entry; its value had so many bytes.
+        /// The entry existed, with a value of this size.
         case replaced(valueBytes: Int)
         case unchanged
     }
@@ -261,8 +261,7 @@ import Base
         }
     }
 
-    /// Cuts a full leaf in two and inserts the entry into its half; returns the right one. What grows at one end of the
-    /// tree leaves full leaves behind.
+    /// Splits a full leaf, inserts the entry and returns the right part. Insertions at either end of the tree leave full leaves.
     private func split(
         _ leaf: inout KeyedLeaf, path: TreePath, at index: Int, key: UInt64, member: KeyedElement, value: ByteView
     ) -> Page {
@@ -284,7 +283,8 @@ import Base
     @inline(__always)
     mutating func remove(_ key: UInt64, _ member: ByteView) -> Bool { removeValue(key, member) != nil }
 
-    /// Removes the entry (`key`, `member`); how many bytes its value had (0 where there are no values), nil when there was none.
+    /// Removes the entry (`key`, `member`). Returns the size of its value (0 in a tree without values), or nil if it did not
+    /// exist.
     mutating func removeValue(_ key: UInt64, _ member: ByteView) -> Int? { removeValue(key, member) { _ in } }
 
     /// As `removeValue(_:_:)`; `body` gets the value before it goes.
@@ -330,7 +330,7 @@ import Base
         }
     }
 
-    /// Stops the process where the tree is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         tree._checkInvariants { KeyedLeaf(page: $0)._checkInvariants() }
         var last: (UInt64, [UInt8])?

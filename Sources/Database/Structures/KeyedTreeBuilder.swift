@@ -1,19 +1,18 @@
 import Base
 
-/// Makes a keyed tree of entries that come in ascending order: leaf after leaf and node after node, so that nothing is searched for and
-/// nothing is moved once it is written.
+/// Bulk-loads a keyed tree from entries in ascending order, without searching or moving any entry.
 ///
-/// Leaves and nodes are filled to a little below what they hold at most, so that the first changes behind it do not cut all of them in two.
+/// Leaves and nodes are left slightly below full, so that the first later insertions don't split all of them.
 struct KeyedTreeBuilder {
     private let hasValues: Bool
     private let inlineMax: Int
-    /// The leaf at work, and on each level above it the node at work, from the lowest on.
+    /// The current leaf, and the current node on each level above it, lowest first.
     private var leaf: KeyedLeaf
     private var nodes: [CountedNode] = []
 
-    /// Bytes of entries with their slots that are put into a leaf.
+    /// The fill target of a leaf, in bytes of entries and slots.
     private static let leafBytes = KeyedLeaf.bytesMax * 15 / 16
-    /// Children that are put into a node.
+    /// The fill target of a node.
     private static let children = CountedNode.childrenMax * 7 / 8
 
     init(hasValues: Bool, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
@@ -23,7 +22,7 @@ struct KeyedTreeBuilder {
     }
 
     private static func emptyLeaf(_ hasValues: Bool) -> KeyedLeaf {
-        // With the room that a leaf adds, what is filled into it and a few bytes more.
+        // With the slack that `KeyedLeaf` adds, this is slightly more than `leafBytes`.
         KeyedLeaf(hasValues: hasValues, room: leafBytes * 15 / 16)
     }
 
@@ -39,7 +38,7 @@ struct KeyedTreeBuilder {
         leaf.insert(at: leaf.count, key: key, member: member, value: value, inlineMax: inlineMax)
     }
 
-    /// Gives a page that is complete to the node above it; a full one goes to the node above that, and another takes its place.
+    /// Adds a completed page to its parent. A full parent is in turn added to its own parent and replaced by a new node.
     private mutating func add(_ page: Page, level: Int) {
         var (page, level) = (page, level)
         while level < nodes.count {
@@ -61,9 +60,9 @@ struct KeyedTreeBuilder {
         node.inserting(page, key: CountedTree.firstKey(page), count: CountedTree.total(page), at: node.count)
     }
 
-    /// The root of the tree, which the caller owns; the builder is of no more use.
+    /// Returns the root, which the caller then owns. The builder must not be used afterwards.
     mutating func finish() -> Page {
-        // The last leaf is as large as what is in it.
+        // Shrink the last leaf to fit.
         let last = leaf.rebuilt(0..<leaf.count)
         leaf.page.release()
         if nodes.isEmpty { return last.page }
@@ -78,7 +77,7 @@ struct KeyedTreeBuilder {
         return root.page
     }
 
-    /// Lets go of what was made, where it will not be finished.
+    /// Releases the pages of an unfinished tree.
     func discard() {
         leaf.page.release()
         for node in nodes { node.page.release() }

@@ -3,13 +3,13 @@ import Base
 /// The large form of a sorted set: members with scores in the order of (score, member bytes), and found by member.
 ///
 /// Two keyed trees: `order` has the score as its key, `index` the member's hash, and the score as its value. Members of up to 31
-/// bytes stand in both, longer ones once, in a blob that both refer to: at every length that is less memory than a
-/// skip list with a dictionary.
+/// bytes are stored in both, longer ones once, in a blob that both refer to: at every length that is less memory than a skip list
+/// with a dictionary.
 @usableFromInline struct OrderedTable {
     @usableFromInline var order: KeyedTree
     @usableFromInline var index: ByteStringTable
 
-    /// The longest member that stands in both trees.
+    /// The longest member that is stored inline in both trees.
     @inlinable static var inlineMax: Int { 31 }
 
     /// A handle on existing trees.
@@ -81,7 +81,7 @@ import Base
         blob?.release()
     }
 
-    /// Removes a member; false when it was not there, or `hasFirstScore` and it has not the lowest score of all.
+    /// Removes a member. Returns false if it does not exist, or if `hasFirstScore` is set and its score is not the lowest.
     mutating func remove(_ member: ByteView, hasFirstScore: Bool = false) -> Bool {
         guard let score = score(of: member) else { return false }
         let key = OrderedTable.key(score)
@@ -107,7 +107,7 @@ import Base
         withUnsafeBytes(of: key.littleEndian) { body(ByteView($0)) }
     }
 
-    /// Stops the process where the table is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         order._checkInvariants()
         index.tree._checkInvariants()

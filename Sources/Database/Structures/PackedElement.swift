@@ -30,8 +30,8 @@ import Base
         }
     }
 
-    /// The value of `text` where it is a decimal that prints as the same text again: no sign plus, no leading zero, at
-    /// most 20 bytes.
+    /// The value of `text` where it is a decimal that prints as the same text again: no plus sign, no leading zero, at most 20
+    /// bytes.
     @usableFromInline static func canonicalInteger(_ text: ByteView) -> Int64? {
         let count = text.count
         if count == 0 || count > 20 { return nil }
@@ -60,7 +60,7 @@ import Base
         return magnitude > UInt64(Int64.max) ? nil : Int64(magnitude)
     }
 
-    /// Whether both stand for the same bytes. Both must have been made by the same rule (integers as integers).
+    /// Whether both represent the same bytes. Both must encode integers the same way.
     @inlinable @inline(__always) package func equals(_ other: PackedElement) -> Bool {
         if isInteger != other.isInteger { return false }
         return isInteger ? integer == other.integer : bytes.equals(other.bytes)

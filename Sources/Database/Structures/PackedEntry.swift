@@ -175,7 +175,7 @@ import Base
             pointer.storeBytes(of: UInt8(body), as: UInt8.self)
             return
         }
-        // Seven bits a byte, the low ones last; all but the first byte are marked as having one before them.
+        // Seven bits per byte, least significant last. All bytes but the first have the high bit set.
         let bytes = backBytes(body)
         var rest = body
         for index in stride(from: bytes - 1, through: 0, by: -1) {

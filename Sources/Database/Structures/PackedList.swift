@@ -1,23 +1,23 @@
 import Base
 
-/// A sequence of elements in one page, each with its length before and behind it, so that it can be walked both ways:
-/// the small form of lists, hashes, sets and sorted sets, and the chunk of long lists.
+/// A sequence of elements in one page, each with its length before and after it, so that it can be walked both ways: the small
+/// form of lists, hashes, sets and sorted sets, and the chunk of long lists.
 ///
-/// An entry is encoded as in the listpack format that Redis documents (encoding byte, data, total length backwards), so
-/// sizes, and with them the moments at which a collection changes its encoding, are the same, and a value can be dumped
-/// without being encoded again. What differs is the frame: entries may begin behind a gap, so that pushing and popping at
-/// the front costs the same as at the end.
+/// An entry is encoded as in the listpack format that Redis documents (encoding byte, data, total length backwards), so sizes,
+/// and with them the moments at which a collection changes its encoding, are the same, and a value can be dumped without being
+/// encoded again. What differs is the frame: entries may begin after a gap, so that pushing and popping at the front costs the
+/// same as at the end.
 ///
-/// A position is the byte offset of an entry in the page; `end` is the position behind the last one. A position is
-/// valid until the next change. Changes ask for a page with one owner (`makeUnique`).
+/// A position is the byte offset of an entry in the page; `end` is the position after the last one. A position is valid until the
+/// next change. Changes require an unshared page (`makeUnique`).
 ///
-/// Layout behind the page header: 16 head (UInt32), 20 tail (UInt32), 24 on: gap, entries, room.
+/// Layout after the page header: 16 head (UInt32), 20 tail (UInt32), 24 on: gap, entries, free space.
 @usableFromInline struct PackedList {
     @usableFromInline var page: Page
 
     /// Where entries can begin.
     static let dataOffset = 24
-    /// What a listpack has besides its entries in Redis (header and terminator); counted where sizes decide.
+    /// The size of a Redis listpack's header and terminator. It is counted wherever a size decides the encoding.
     static let frameBytes = 7
     /// The most bytes of entries that are packed into one list, as Redis's safety limit.
     static let bytesMax = 1 << 30
@@ -56,7 +56,7 @@ import Base
     /// Position of the first element (`end` when there is none).
     @inlinable @inline(__always) var first: Int { head }
 
-    /// Position behind the last element.
+    /// The position after the last element.
     @inlinable @inline(__always) var end: Int { tail }
 
     /// The entries as they lie in memory, in the listpack entry format.
@@ -73,7 +73,7 @@ import Base
         return PackedEntry.decode(UnsafeRawPointer(page.start) + position)
     }
 
-    /// The position behind the element at `position`.
+    /// The position after the element at `position`.
     @inlinable @inline(__always)
     func position(after position: Int) -> Int {
         check(position >= head && position < tail, "a walk forward starts at an element")
@@ -104,8 +104,8 @@ import Base
         return position
     }
 
-    /// Whether all elements that ever came into the page are strings of up to 63 bytes below 128, or numbers from 0 to 127. Then every
-    /// byte from 128 on is the first one of an entry, so an entry can be searched for like a word in a text.
+    /// Whether the page has only ever held ASCII strings of up to 63 bytes and integers from 0 to 127. Then every byte of 128 or
+    /// more starts an entry, so an entry can be found by substring search.
     @inline(__always)
     private var isPlain: Bool { page.blobs == 0 }
 
@@ -119,8 +119,8 @@ import Base
     @inline(__always)
     private func noteKind(of element: PackedElement) { if isPlain && !PackedList.isPlain(element) { page.blobs = 1 } }
 
-    /// Position of the first element from `start` on that equals `element`, looking at every `1 + skipping`th; nil when there is
-    /// none. `element` must have been made by the rule by which the list's elements were made.
+    /// The position of the first element from `start` that equals `element`, skipping `skipping` elements after each comparison;
+    /// nil if there is none. `element` must encode integers the same way as the list's elements.
     @usableFromInline func find(_ element: PackedElement, from start: Int, skipping: Int = 0) -> Int? {
         if skipping == 0 && isPlain && !element.isInteger && element.bytes.count > 0 {
             return findPlain(element.bytes, from: start)
@@ -139,7 +139,7 @@ import Base
         return nil
     }
 
-    /// As `find`, of a string that is not empty in a plain list.
+    /// `find` for a non-empty string in a plain list.
     private func findPlain(_ bytes: ByteView, from start: Int) -> Int? {
         if bytes.count > 63 || start == tail { return nil }
         check(start >= head && start < tail, "a search begins at an element")
@@ -149,7 +149,7 @@ import Base
 
     // MARK: Changing
 
-    /// As `makeUnique`; where the element at `position` is then.
+    /// Like `makeUnique`; returns the new position of the element at `position`.
     @inline(__always)
     mutating func makeUnique(keeping position: Int) -> Int {
         let offset = position - head
@@ -157,7 +157,7 @@ import Base
         return head + offset
     }
 
-    /// Makes this the only owner of the page: copies it where a record holds it too.
+    /// Copies the page if it is shared, for example with an open view.
     @inline(__always)
     mutating func makeUnique() {
         if page.isUnique { return }
@@ -180,8 +180,8 @@ import Base
     @inline(__always)
     mutating func append(_ element: PackedElement) { insert(element, at: tail) }
 
-    /// Adds an element at an end, whose entry takes `body` bytes without its backward length: the usual case, in which there is room,
-    /// without moving anything. The page must have one owner.
+    /// Adds an element at either end, moving nothing if there is room. `body` is its size without the backward length. The page
+    /// must not be shared.
     @inline(__always)
     mutating func push(_ element: PackedElement, bodyBytes body: Int, atHead: Bool) {
         check(page.isUnique, "a list is changed by its only owner")
@@ -215,7 +215,7 @@ import Base
         return gap
     }
 
-    /// Puts another element in the place of the one at `position`; returns its position.
+    /// Replaces the element at `position`; returns its position.
     @discardableResult
     mutating func replace(at position: Int, with element: PackedElement) -> Int {
         let body = PackedEntry.bodyBytes(element)
@@ -241,7 +241,7 @@ import Base
     mutating func remove(fromIndex index: Int, count elements: Int) {
         if elements == 0 { return }
         if index + elements == count {
-            // To the end: no need to walk what goes.
+            // Removing up to the end needs no walk over the removed elements.
             let position = self.position(ofIndex: index)
             count -= elements
             _ = trimmed(keeping: splice(at: position, removing: tail - position, inserting: 0))
@@ -272,13 +272,13 @@ import Base
         page.blobs |= other.page.blobs
     }
 
-    /// Gives memory back when three quarters of it are empty. Returns the position that was `position`.
+    /// Shrinks the page if three quarters of it are empty. Returns the new value of `position`.
     private mutating func trimmed(keeping position: Int) -> Int {
         if page.capacity <= 128 || byteCount * 4 > page.capacity { return position }
         return position - head + move(room: byteCount + byteCount / 4, gapInFront: 0)
     }
 
-    /// Makes `inserting` unwritten bytes out of the `removing` bytes at `position`; returns where they are. Moves the shorter
+    /// Replaces `removing` bytes at `position` with `inserting` uninitialized bytes and returns their position. Moves the shorter
     /// side.
     private mutating func splice(at position: Int, removing: Int, inserting: Int) -> Int {
         check(position >= head && position + removing <= tail, "a change lies inside the list")
@@ -318,7 +318,7 @@ import Base
         let used = byteCount + delta
         check(used <= PackedList.bytesMax + (1 << 29) + 64, "a packed list stays under its limit")
         let atFront = before == 0 && after > 0
-        // Small lists are exact, as memory counts there; longer ones grow by a quarter, up to a chunk of usual size.
+        // Small lists get no slack, to save memory. Longer ones grow by a quarter, up to the default chunk size.
         var slack = used < 256 ? 0 : used / 4
         if used <= 8192 { slack = min(slack, 8192 - used) }
         var target = page
@@ -332,7 +332,7 @@ import Base
         let newHead = PackedList.dataOffset + (atFront ? room : 0)
         let source = page.start
         let gap = newHead + before
-        // In the same page, the order of the two moves matters: never over what has not moved yet.
+        // Within one page, order the two moves so that neither overwrites data that has not moved yet.
         let tailTarget = target.start + gap + removing + delta
         if newHead > head {
             tailTarget.copyMemory(from: source + position + removing, byteCount: after)
@@ -360,7 +360,7 @@ import Base
         return head
     }
 
-    /// Stops the process where the list is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .packedList, "a packed list lives in a page of its kind")
         check(head >= PackedList.dataOffset && head <= tail && tail <= page.capacity, "entries lie inside the page")

@@ -1,9 +1,9 @@
 import Base
 import Synchronization
 
-/// What a page holds; decides what its release has to release.
+/// What a page holds, which decides what `release` must release.
 @usableFromInline enum PageKind: UInt8 {
-    /// Elements one behind the other (`PackedList`).
+    /// A sequence of elements (`PackedList`).
     case packedList
     /// Sorted integers of one width (`IntegerSet`).
     case integerSet
@@ -11,9 +11,9 @@ import Synchronization
     case keyedLeaf
     /// Children with their counts (`CountedNode`).
     case inner
-    /// One long byte string that lives outside of the leaf that names it.
+    /// One long byte string, stored outside the leaf that refers to it.
     case blob
-    /// Entries of a stream one behind the other (`StreamNode`).
+    /// A sequence of stream entries (`StreamNode`).
     case streamNode
     /// One consumer group with the roots of its trees (`StreamGroup`).
     case streamGroup
@@ -21,15 +21,15 @@ import Synchronization
 
 /// A reference-counted allocation: the one building block of all collections.
 ///
-/// A page is written in place only while the writer is its only owner (`isUnique`, and every page above it too). To
-/// record a collection is to `retain` its root: from then on writers replace what they would have changed, from the
-/// root down to one leaf, and the record stays what it was. The count is atomic, although nothing shares pages with another thread
-/// today; everything else of a page belongs to the thread that owns it.
+/// A page is written in place only while the writer is its only owner (`isUnique`, and every page above it too). A point-in-time
+/// view of a collection just retains its root. From then on writers copy the pages that they would change, from the root down to
+/// one leaf, and the view stays unchanged. The count is atomic, although nothing shares pages with another thread today;
+/// everything else of a page belongs to the thread that owns it.
 ///
-/// This is a bare pointer: copies of the value are not counted. Who stores one owns one count and releases it.
+/// This is a bare pointer: copying it does not retain the page. Code that stores a page owns one reference and must release it.
 ///
-/// Layout (bytes): 0 owners (UInt32), 4 capacity (UInt32, all bytes of the allocation), 8 kind, 9 level (0 for leaves)
-/// or width, 10 blobs in a leaf, whether a packed list is not plain (UInt16), 12 count of elements or children (UInt32), 16 on: by kind.
+/// Layout (bytes): 0 owners (UInt32), 4 capacity (UInt32, all bytes of the allocation), 8 kind, 9 level (0 for leaves) or width,
+/// 10 blobs in a leaf, whether a packed list is not plain (UInt16), 12 count of elements or children (UInt32), 16 on: by kind.
 @usableFromInline package struct Page {
     @usableFromInline let start: UnsafeMutableRawPointer
 
@@ -37,10 +37,10 @@ import Synchronization
 
     /// Bytes that every kind of page has at its front.
     @inlinable static var headerBytes: Int { 16 }
-    /// The longest page: what its 32-bit fields can say.
+    /// The maximum page size, limited by its 32-bit fields.
     static let bytesMax = Int(UInt32.max)
 
-    /// What a value refers to that has given its page away: no page.
+    /// The null page, held by a value that has given up its page.
     @inlinable @inline(__always) static var none: Page { Page(start: UnsafeMutableRawPointer(mutating: ByteView.empty.start)) }
     /// Pages begin at multiples of this, so that the low bits of their addresses are free.
     static let alignment = 16
@@ -75,7 +75,7 @@ import Synchronization
         }
     }
 
-    /// Whether it is an inner page of a tree, which is asked on the way down.
+    /// Whether this is an inner tree node; cheaper than `kind`.
     @inlinable @inline(__always) var isInner: Bool { start.load(fromByteOffset: 8, as: UInt8.self) == PageKind.inner.rawValue }
 
     /// Height above the leaves, or the bytes of one integer in an integer set.
@@ -96,17 +96,17 @@ import Synchronization
         nonmutating set { start.storeBytes(of: UInt32(newValue), toByteOffset: 12, as: UInt32.self) }
     }
 
-    /// Whether the caller's is the only count. Acquires, so that what another owner read before it let go happened before
-    /// what the caller writes now.
+    /// Whether the caller holds the only reference. The load acquires, so another owner's reads before its release happen before
+    /// the caller's writes.
     @inline(__always) var isUnique: Bool { owners.pointee.load(ordering: .acquiring) == 1 }
 
-    /// One owner more.
+    /// Adds a reference.
     @inline(__always) func retain() {
         let before = owners.pointee.wrappingAdd(1, ordering: .relaxed).oldValue
         check(before > 0 && before < UInt32.max, "a page that is retained has an owner already")
     }
 
-    /// One owner less; the last one frees the page and lets go of what it refers to.
+    /// Drops a reference. The last one frees the page and releases the pages it refers to.
     package func release() {
         let before = owners.pointee.wrappingSubtract(1, ordering: .acquiringAndReleasing).oldValue
         check(before > 0, "a page is released once per owner")
@@ -125,13 +125,13 @@ import Synchronization
         start.deallocate()
     }
 
-    /// Frees the memory alone, after everything that the page referred to has moved to another one.
+    /// Frees only the page's own memory, after its references have moved to another page.
     func deallocateMoved() {
         check(isUnique, "only the one owner moves a page's content")
         start.deallocate()
     }
 
-    /// Whether this stands for no page.
+    /// Whether this is the null page.
     @inlinable @inline(__always) var isNone: Bool { start == Page.none.start }
 
     /// Whether both are the same allocation.

@@ -1,10 +1,10 @@
 import Base
 
-/// How many of `count` ascending keys, which stand `stride` bytes apart from `start` on, are less than `key`.
+/// How many of `count` ascending keys, stored `stride` bytes apart from `start`, are less than `key`.
 ///
-/// The place is guessed from the first and the last key, as if the keys between were evenly spread: hashes are, so the guess is a
-/// few places off, and the search touches one or two lines of the cache instead of one for each step of a binary search. Where they are
-/// not (scores), what is left after some steps is searched in halves.
+/// This is an interpolation search. Hashes are evenly spread, so the guess is only a few positions off, and the search touches
+/// one or two cache lines instead of one per step of a binary search. For uneven keys (scores), it falls back to binary search
+/// after a few steps.
 @inlinable @inline(__always)
 func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride: Int) -> Int {
     check(count >= 0 && stride >= 8, "keys have room")
@@ -14,7 +14,7 @@ func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride:
     if key <= first { return 0 }
     let last = load(count - 1)
     if key > last { return count }
-    // From here on: the first is less, the last is not.
+    // From here on, first < key <= last.
     let shift = UInt64(max(0, 32 - (last &- first).leadingZeroBitCount))
     let part = ((key &- first) >> shift) &* UInt64(count - 1) / (((last &- first) >> shift) | 1)
     var place = min(max(Int(part), 1), count - 1)
@@ -35,7 +35,7 @@ func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride:
     return place
 }
 
-/// The same, where the answer is from `low` to `high`.
+/// Binary search for an answer between `low` and `high`.
 @usableFromInline @inline(never)
 func halved(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
     check(low <= high, "a search goes on where something is left")

@@ -1,6 +1,6 @@
 import Base
 
-/// Where the members of a table are to be found, in the order of their hashes.
+/// The offsets of a table's members, sorted by hash: a radix sort on the top bits, then an insertion sort.
 struct SortedPlaces {
     struct Place {
         let hash: UInt64
@@ -8,22 +8,22 @@ struct SortedPlaces {
     }
 
     private var places: [Place]
-    /// Whether some hashes are equal: those of members that come twice, as a rule.
+    /// Whether some hashes are equal, which usually means duplicate members.
     let hasEqual: Bool
 
     var count: Int { places.count }
 
     @inline(__always) subscript(index: Int) -> Place { places[index] }
 
-    /// Bits of a digit of the first sorting: as many places as stay in the nearest cache.
+    /// The maximum bits per radix digit, so that the counters fit in the L1 cache.
     private static let digitBitsMax = 11
-    /// A hash that is farther from its place than this after the first sorting is none of those that are spread evenly.
+    /// If the insertion sort must move a hash further than this, the hashes are not evenly spread.
     private static let stepsMax = 32
 
     init(_ unsorted: [Place]) {
         var places = unsorted
         if places.count > 1 {
-            // A few bits more than tell all apart, in two digits.
+            // Two digits with a few more bits than are needed to tell all hashes apart.
             let bits = min(SortedPlaces.digitBitsMax, (Int.bitWidth - places.count.leadingZeroBitCount + 3) / 2)
             var others = places
             SortedPlaces.distribute(places, into: &others, shift: UInt64(64 - 2 * bits), bits: bits)
@@ -39,7 +39,7 @@ struct SortedPlaces {
         self.hasEqual = hasEqual
     }
 
-    /// Sorts by one digit; what is equal there stays in its order.
+    /// A stable counting sort by one digit.
     private static func distribute(_ source: [Place], into target: inout [Place], shift: UInt64, bits: Int) {
         let mask = UInt64(1) << UInt64(bits) - 1
         withUnsafeTemporaryAllocation(of: Int.self, capacity: 1 << bits) { starts in
@@ -61,7 +61,7 @@ struct SortedPlaces {
         }
     }
 
-    /// Sorts what is sorted by its first bits; false where that takes too long.
+    /// An insertion sort for input that is sorted by its top bits; false if that would take too long.
     private static func finish(_ places: inout [Place]) -> Bool {
         places.withUnsafeMutableBufferPointer { places in
             for index in places.indices.dropFirst() {

@@ -25,14 +25,15 @@ package struct StreamConsumer: Equatable, Sendable {
 
 /// A consumer group: one page with the group's position and the roots of its four trees.
 ///
-/// `pending` has what is delivered and not acknowledged by ID, `owned` the same by consumer (number, ID), `consumers` are found by
-/// name, `names` by number. So everything costs O(log n), a copy of a group is four counts, and a record shares all of it.
+/// `pending` holds the delivered but unacknowledged entries by ID, and `owned` holds them by (consumer number, ID). `consumers`
+/// is keyed by name and `names` by number. So every operation is O(log n), and a copy or point-in-time view costs four reference
+/// counts.
 ///
-/// A bare pointer, as `Page` is: the setters and the functions that change something ask for a page with one owner.
+/// Like `Page`, this is a bare pointer. Setters and mutating functions require an unshared page.
 ///
-/// Layout behind the page header: 16 last delivered ID (two UInt64), 32 entries read (Int64, -1: unknown), 40 next consumer's
-/// number, 48 roots of pending, owned, consumers, names, 80 length of the name (UInt32), 84 nothing, 88 bytes of consumers
-/// (Int), 96 name.
+/// Layout after the page header: 16 last delivered ID (two UInt64), 32 entries read (Int64, -1: unknown), 40 next consumer's
+/// number, 48 roots of pending, owned, consumers, names, 80 length of the name (UInt32), 84 unused, 88 bytes of consumers (Int),
+/// 96 name.
 package struct StreamGroup {
     let page: Page
 
@@ -150,7 +151,7 @@ package struct StreamGroup {
     /// Bytes of memory, an estimate in constant time: the page, four trees, and what is in them.
     var bytes: Int { page.capacity + 4 * 128 + consumerBytes + pendingCount * StreamGroup.pendingBytes }
 
-    /// An entry of `pending` and one of `owned`, with their slots and an eighth of room.
+    /// The size of one entry in `pending` and one in `owned`, with their slots and an eighth of slack.
     private static let pendingBytes = (10 + 9 + 25 + 10 + 17) * 9 / 8
 
     private static func bytes(ofConsumer name: ByteView) -> Int {
@@ -189,7 +190,7 @@ package struct StreamGroup {
         }
     }
 
-    /// As `forEachConsumer(_:)` from one on, until `body` answers false.
+    /// Like `forEachConsumer(_:)`, from `rank` until `body` returns false.
     func forEachConsumer(from rank: Int, _ body: (_ name: ByteView, StreamConsumer) -> Bool) {
         tree(.consumers).forEach(from: rank) { leaf, index in body(leaf.member(index), StreamGroup.consumer(leaf, index)) }
     }
@@ -227,7 +228,7 @@ package struct StreamGroup {
         }
     }
 
-    /// Removes a consumer and what is pending for it; returns how many entries that were, nil where there is no such consumer.
+    /// Removes a consumer and its pending entries. Returns their number, or nil if the consumer does not exist.
     package func removeConsumer(named name: ByteView) -> Int? {
         guard let consumer = consumer(named: name) else { return nil }
         let pending = pendingCount(of: consumer)
@@ -267,7 +268,7 @@ package struct StreamGroup {
         return StreamID(milliseconds: leaf.key(index), sequence: sequence)
     }
 
-    /// What is known of a pending entry; nil where it is not pending.
+    /// Looks up a pending entry; nil if it is not pending.
     package func pending(_ id: StreamID) -> StreamPending? {
         id.withSequence { tree(.pending).find(id.milliseconds, $0) }.map { StreamGroup.pending($0.leaf, $0.index) }
     }
@@ -289,15 +290,15 @@ package struct StreamGroup {
         return StreamGroup.pendingID(leaf, index)
     }
 
-    /// Calls `body` with the pending entries from an ID on, in order, until it answers false.
+    /// Calls `body` with the pending entries from an ID on, in order, until it returns false.
     package func forEachPending(from id: StreamID = .zero, _ body: (StreamID, StreamPending) -> Bool) {
         let pending = tree(.pending)
         let rank = id.withSequence { pending.rank(of: id.milliseconds, $0).rank }
         pending.forEach(from: rank) { leaf, index in body(StreamGroup.pendingID(leaf, index), StreamGroup.pending(leaf, index)) }
     }
 
-    /// Calls `body` with the IDs that are pending for a consumer from one on, in order, until it answers false. What is known of
-    /// pending entries may be changed meanwhile, but not whose they are.
+    /// Calls `body` in order with a consumer's pending IDs, starting at `id`, until it returns false. `body` may update pending
+    /// entries, but not change their consumer.
     package func forEachOwned(_ consumer: StreamConsumer, from id: StreamID = .zero, _ body: (StreamID) -> Bool) {
         let owned = tree(.owned)
         let rank = id.withBytes { owned.rank(of: consumer.number, $0).rank }
@@ -306,7 +307,7 @@ package struct StreamGroup {
         }
     }
 
-    /// Makes an entry pending, or changes what is known of it; `old` is what was known so far (`pending(_:)`).
+    /// Adds or updates a pending entry. `old` is its previous value, from `pending(_:)`.
     package func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
         let value = (pending.consumer.littleEndian, pending.deliveryTime.littleEndian, pending.deliveryCount.littleEndian)
         let put = withUnsafeBytes(of: value) { value in
@@ -321,7 +322,7 @@ package struct StreamGroup {
         check(owned == .inserted, "a pending entry has one consumer")
     }
 
-    /// Forgets an entry; false where it is not pending.
+    /// Removes a pending entry; false if it is not pending.
     package func removePending(_ id: StreamID) -> Bool {
         var consumer: UInt64?
         let removed = id.withSequence { sequence in
@@ -334,7 +335,7 @@ package struct StreamGroup {
         return removed
     }
 
-    /// Forgets a pending entry, of which `old` was known.
+    /// Removes a pending entry whose value is `old`.
     package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only what is pending is forgotten")
@@ -346,9 +347,9 @@ package struct StreamGroup {
         check(removed, "a pending entry has a consumer")
     }
 
-    // MARK: The whole
+    // MARK: The whole group
 
-    /// Frees a part of a group that nobody uses any more. True when what is left can go at once.
+    /// Frees part of an unused group. Returns true when the rest can be freed at once.
     func discard(budget: inout Int) -> Bool {
         if !page.isUnique { return true }
         for which in [Tree.pending, .owned, .consumers, .names] {
@@ -364,7 +365,7 @@ package struct StreamGroup {
     func digest(seed: UInt64) -> Digest {
         var digest = Digest(name, seed: seed)
         digest.append(positionOf: self)
-        // Asked only, never walked through.
+        // Used only for lookups, so its order does not matter.
         var names: [UInt64: Digest] = [:]
         forEachConsumer { name, consumer in
             let part = Digest(name, seed: seed)
@@ -378,7 +379,7 @@ package struct StreamGroup {
         return digest
     }
 
-    /// Stops the process where the group is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .streamGroup && page.count == 1, "a group lives in a page of its kind")
         for which in [Tree.pending, .owned, .consumers, .names] { tree(which)._checkInvariants() }

@@ -6,15 +6,15 @@ package struct StreamGroupTree {
     private var tree: CountedTree?
     /// Bytes of all groups.
     private(set) var bytes = 0
-    /// Consumers and pending entries of all groups: what there is to free.
+    /// The number of consumers and pending entries of all groups: the cost of freeing them.
     private(set) var elements = 0
 
     init() {}
 
-    /// The one group that `group` is, which moves into the tree.
+    /// A tree with one group, which it takes over.
     init(_ group: StreamGroup) { insert(group) }
 
-    /// The same groups; the root has one owner more.
+    /// A copy that shares the pages; retains the root.
     func shared() -> StreamGroupTree {
         tree?.root.retain()
         return self
@@ -74,7 +74,7 @@ package struct StreamGroupTree {
 
     // MARK: Changing
 
-    /// A group that is being changed: `finish` counts what has become of it.
+    /// A group that is being changed, with its earlier sizes for `finish`.
     package struct Edit {
         package let group: StreamGroup
         fileprivate let bytes: Int
@@ -96,8 +96,8 @@ package struct StreamGroupTree {
         return Edit(group: group, bytes: group.bytes, elements: StreamGroupTree.elements(group))
     }
 
-    /// The group of a name where nobody else has it, nor a page above it: it can be changed where it is, as what the nodes know of it
-    /// (its name, and that it is one) stays the same.
+    /// Finds a group if neither it nor an ancestor is shared. It can then be changed in place, because the nodes store only its
+    /// name and count, which stay the same.
     @inline(__always)
     private func findUnshared(_ name: ByteView) -> StreamGroup? {
         guard var page = tree?.root else { return nil }
@@ -111,7 +111,7 @@ package struct StreamGroupTree {
         return page.isUnique && group.name.equals(name) ? group : nil
     }
 
-    /// Puts a copy in the place of a group that somebody else has too; nil where there is none of the name.
+    /// Replaces a shared group with a copy; nil if the group does not exist.
     @inline(never)
     private mutating func unshare(_ name: ByteView) -> StreamGroup? {
         guard let tree else { return nil }
@@ -142,7 +142,7 @@ package struct StreamGroupTree {
         let path = StreamGroupTree.path(tree, group.name)
         let order = StreamGroup(page: path.leaf).name.compare(group.name)
         check(order != 0, "a group's name is new")
-        // The one that is there keeps its place or becomes the sibling: one owner more where the commit lets go of it.
+        // The existing leaf stays or becomes the sibling. If it is shared, `commit` releases it, so retain it first.
         if path.isLeafShared { path.leaf.retain() }
         if order < 0 {
             self.tree?.commit(path, leaf: path.leaf, sibling: group.page)
@@ -151,7 +151,7 @@ package struct StreamGroupTree {
         }
     }
 
-    /// Takes a group out; it has one owner more than the tree gives it, which the caller now is. Nil where there is none.
+    /// Removes a group and transfers a reference to the caller; nil if it does not exist.
     mutating func remove(_ name: ByteView) -> StreamGroup? {
         guard let tree else { return nil }
         let path = StreamGroupTree.path(tree, name)
@@ -161,7 +161,7 @@ package struct StreamGroupTree {
         return group
     }
 
-    /// Takes the path's group out of the tree without letting go of it.
+    /// Removes the path's group from the tree without releasing it.
     private mutating func remove(_ path: TreePath) {
         let group = StreamGroup(page: path.leaf)
         bytes -= group.bytes
@@ -170,12 +170,12 @@ package struct StreamGroupTree {
             tree = nil
             return
         }
-        // Where the leaf is shared the commit lets go of the tree's count, so the caller gets one of its own.
+        // If the leaf is shared, `commit` releases the tree's reference, so retain one for the caller.
         if path.isLeafShared { path.leaf.retain() }
         tree?.commit(path, leaf: StreamNode.empty().page, mayShrink: true)
     }
 
-    /// Frees a part of what nobody uses any more. True when what is left can go at once.
+    /// Frees part of an unused tree. Returns true when the rest can be freed at once.
     mutating func discard(budget: inout Int) -> Bool {
         while let tree {
             if budget <= 0 { return false }
@@ -183,7 +183,7 @@ package struct StreamGroupTree {
             let group = StreamGroup(page: path.leaf)
             if path.isLeafShared { return true }
             if !group.discard(budget: &budget) { return false }
-            // What the group still has is small.
+            // What remains of the group is small.
             budget -= 1
             remove(path)
             group.page.release()
@@ -191,7 +191,7 @@ package struct StreamGroupTree {
         return true
     }
 
-    /// Stops the process where the groups are not what they must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         guard let tree else {
             check(bytes == 0 && elements == 0, "without groups there is nothing")

@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The name of a stream's entry: a time in milliseconds and a number among the entries of that millisecond. IDs only grow.
+/// The ID of a stream entry: a time in milliseconds and a number among the entries of that millisecond. IDs only grow.
 @usableFromInline package struct StreamID: Comparable, Hashable, Sendable {
     @usableFromInline package var milliseconds: UInt64
     @usableFromInline package var sequence: UInt64
@@ -22,7 +22,7 @@ import RESP
         a.milliseconds != b.milliseconds ? a.milliseconds < b.milliseconds : a.sequence < b.sequence
     }
 
-    /// The ID behind this one; nil behind the last.
+    /// The next ID; nil after the last.
     package var next: StreamID? {
         if sequence < .max { return StreamID(milliseconds: milliseconds, sequence: sequence + 1) }
         return milliseconds < .max ? StreamID(milliseconds: milliseconds + 1, sequence: 0) : nil
@@ -78,14 +78,14 @@ import RESP
 }
 
 extension StreamID {
-    /// What the text of an ID said.
+    /// A parsed ID.
     package struct Parsed {
         package var id: StreamID
         /// Whether it was `milliseconds-*`, which leaves the sequence number to the stream.
         package var lacksSequence = false
     }
 
-    /// Longer texts are no IDs.
+    /// The maximum length of an ID's text.
     private static let parsedBytesMax = 127
 
     /// Reads an ID; nil where it is none.
@@ -118,7 +118,7 @@ extension StreamID {
         return Parsed(id: StreamID(milliseconds: milliseconds, sequence: sequence))
     }
 
-    /// Digits of a number that fits whatever they are.
+    /// Any number with this many digits fits without overflow.
     private static let plainDigitsMax = 18
 
     /// The usual form: two numbers of digits with a hyphen between them, and nothing else.
@@ -141,7 +141,7 @@ extension StreamID {
         return hasHyphen && digits > 0 ? StreamID(milliseconds: first, sequence: value) : nil
     }
 
-    /// An unsigned number as Redis reads it: a plain one, or what C's `strtoull` takes (blanks in front, a sign, leading zeros).
+    /// An unsigned number as Redis reads it: a plain one, or what C's `strtoull` takes (leading spaces, a sign, leading zeros).
     private static func number(_ text: ByteView) -> UInt64? {
         if let plain = parseUnsigned(text) { return plain }
         if let negative = parseInteger(text), negative < 0 { return nil }

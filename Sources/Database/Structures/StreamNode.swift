@@ -1,20 +1,20 @@
 import Base
 import RESP
 
-/// A leaf of a stream: up to a hundred entries, one behind the other.
+/// A leaf of a stream: up to a hundred consecutive entries.
 ///
-/// The entries are encoded as in the listpacks that Redis documents for its streams: the fields of the first entry stand at
-/// the front, an entry with the same fields has its values alone, and IDs are differences to the node's `base`. So a node
-/// is full at the same moment as in Redis, which decides what approximate trimming removes, and a value can be dumped without
-/// being encoded again. An entry that is deleted stays as a tombstone until nothing in the node is alive.
+/// The entries are encoded as in the listpacks that Redis documents for its streams: the fields of the first entry are stored at
+/// the front, an entry with the same fields stores only its values, and IDs are deltas from the node's `base`. So a node is full
+/// at the same moment as in Redis, which decides what approximate trimming removes, and a value can be dumped without being
+/// encoded again. An entry that is deleted stays as a tombstone until the node has no live entries.
 ///
-/// Elements from `dataOffset` on: the shared fields, 0, then for each entry: flags, difference of the milliseconds, difference of the
-/// sequence, (number of fields where they are not the shared ones,) fields and values or values alone, number of the elements
-/// of the entry before this one.
+/// Elements from `dataOffset` on: the shared fields, 0, then for each entry: flags, difference of the milliseconds, difference of
+/// the sequence, (number of fields where they are not the shared ones,) fields and values or values alone, the count of the
+/// entry's preceding elements.
 ///
-/// Layout behind the page header (count = entries that are alive): 16 tail (UInt32), 20 tombstones (UInt32), 24 base (two
-/// UInt64), 40 number of shared fields (UInt32), 44 where entries begin (UInt32), 48 first entry that is alive (UInt32), 52
-/// nothing, 56 on: elements, room.
+/// Layout after the page header (count = live entries): 16 tail (UInt32), 20 tombstones (UInt32), 24 base (two UInt64), 40 number
+/// of shared fields (UInt32), 44 where entries begin (UInt32), 48 first entry that is alive (UInt32), 52 unused, 56 on: elements,
+/// free space.
 package struct StreamNode {
     var page: Page
 
@@ -24,7 +24,7 @@ package struct StreamNode {
 
     @inline(__always) init(page: Page) { self.page = page }
 
-    /// A node without entries: what a stream without entries has for a root.
+    /// An empty node: the root of an empty stream.
     static func empty() -> StreamNode { StreamNode(base: .zero, fieldCount: 0, bytes: dataOffset) }
 
     private init(base: StreamID, fieldCount: Int, bytes: Int) {
@@ -38,10 +38,10 @@ package struct StreamNode {
         firstAlive = StreamNode.dataOffset
     }
 
-    /// A node of elements that were checked elsewhere to be what a node holds.
+    /// Makes a node from elements that the caller has validated.
     ///
     /// - Parameters:
-    ///   - entriesOffset, firstAlive: from the first of the elements.
+    ///   - entriesOffset, firstAlive: relative to the start of `elements`.
     ///   - count: entries that are alive.
     init(
         base: StreamID, fieldCount: Int, elements: ByteView, entriesOffset: Int, firstAlive: Int, count: Int, deadCount: Int
@@ -68,7 +68,7 @@ package struct StreamNode {
     /// Entries that are alive.
     @inline(__always) var count: Int { page.count }
 
-    /// Offset behind the last entry.
+    /// The offset after the last entry.
     @inline(__always) private(set) var tail: Int {
         get { load(16) }
         nonmutating set { store(newValue, 16) }
@@ -172,7 +172,7 @@ package struct StreamNode {
         return StreamEntry(node: self, id: id, offset: offset, content: content, fieldCount: fields, flags: flags)
     }
 
-    /// The entry that ends at `offset`, which lies behind the first one's beginning.
+    /// The entry that ends at `offset`, which must be after the start of the first entry.
     @inline(__always)
     func entry(before offset: Int) -> StreamEntry {
         check(offset > entriesOffset, "an entry ends behind the beginning of the entries")
@@ -215,7 +215,7 @@ package struct StreamNode {
         shrink()
     }
 
-    /// Whether an entry with the fields of the arguments from `first` on can do without its own.
+    /// Whether the fields in the arguments from `first` on equal the node's shared fields.
     @inline(__always)
     private func sharesFields(_ arguments: Arguments.Views, from first: Int) -> Bool {
         if fieldCount * 2 != arguments.count - first { return false }
@@ -276,7 +276,7 @@ package struct StreamNode {
         offset = end
     }
 
-    /// Makes a tombstone of an entry that is alive. The last one alive goes with its node instead.
+    /// Turns a live entry into a tombstone. For the last live entry, remove the node instead.
     func delete(_ entry: StreamEntry) {
         check(page.isUnique && entry.node.page.isSame(page), "a node is changed by its only owner")
         check(!entry.isDeleted && count > 1, "an entry is deleted once, and not the last one")
@@ -310,12 +310,12 @@ package struct StreamNode {
         page = target
     }
 
-    /// Gives back room that no entry will fill.
+    /// Releases unused capacity.
     mutating func shrink() {
         if page.capacity - StreamNode.capacity(for: tail) >= 32 { move(capacity: tail) }
     }
 
-    /// Stops the process where the node is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .streamNode, "a node lives in a page of its kind")
         check(tail <= page.capacity && entriesOffset <= firstAlive && firstAlive < tail, "entries lie inside the page")

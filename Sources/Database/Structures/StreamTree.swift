@@ -3,7 +3,7 @@ import RESP
 
 /// The entries of a stream: nodes in a counted tree, in the order of their IDs. (Redis: a radix tree of listpacks.)
 ///
-/// Appending costs O(1) in practice, as the way to the last node stays in the cache; finding an ID costs O(log n) and a walk
+/// Appending costs O(1) in practice, as the path to the last node stays in the cache; finding an ID costs O(log n) and a walk
 /// through one node. Where nodes begin is part of the replicated state, because approximate trimming removes whole nodes.
 package struct StreamTree {
     /// The root is a node without entries where there are none.
@@ -16,7 +16,7 @@ package struct StreamTree {
     /// No entries.
     init() { tree = CountedTree(root: StreamNode.empty().page) }
 
-    /// The same nodes; the root has one owner more.
+    /// A copy that shares the pages; retains the root.
     func shared() -> StreamTree {
         tree.root.retain()
         return self
@@ -88,7 +88,7 @@ package struct StreamTree {
         return last
     }
 
-    /// Calls `body` with the entries from `start` to `end`, both included, until it answers false.
+    /// Calls `body` with the entries from `start` to `end`, both included, until it returns false.
     @inline(__always)
     package func forEach(from start: StreamID = .zero, through end: StreamID = .last, _ body: (StreamEntry) -> Bool) {
         if count == 0 || start > end { return }
@@ -107,7 +107,7 @@ package struct StreamTree {
         }
     }
 
-    /// Calls `body` with the entries from `end` back to `start`, both included, until it answers false.
+    /// Calls `body` with the entries from `end` back to `start`, both included, until it returns false.
     @inline(__always)
     package func forEachReversed(from end: StreamID = .last, through start: StreamID = .zero, _ body: (StreamEntry) -> Bool) {
         if count == 0 || start > end { return }
@@ -166,7 +166,7 @@ package struct StreamTree {
     @inline(__always)
     private static func allocated(_ node: StreamNode) -> Int { allocatedBytes(node.page.capacity) }
 
-    /// Appends an entry with an ID greater than all before it, of the fields and values that the arguments from `first` on are.
+    /// Appends an entry whose fields and values are the arguments from `first` on. `id` must be greater than all earlier IDs.
     @inline(__always)
     mutating func append(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, limits: CollectionLimits) {
         if count == 0 {
@@ -201,7 +201,7 @@ package struct StreamTree {
         bytes = StreamTree.allocated(node)
     }
 
-    /// Puts a node behind the last one, which is full and gives back what room it has.
+    /// Appends a node after the last one, which is full and is shrunk to fit.
     private mutating func add(_ node: StreamNode, behind path: TreePath) {
         var last = StreamNode(page: path.leaf)
         check(last.lastID < node.base, "nodes ascend")
@@ -236,9 +236,9 @@ package struct StreamTree {
         tree.commit(path, leaf: StreamNode.empty().page, mayShrink: true)
     }
 
-    /// What trimming leaves.
+    /// What trimming keeps.
     package enum TrimGoal {
-        /// So many entries.
+        /// This many entries.
         case count(Int)
         /// Entries with this ID or a greater one.
         case from(StreamID)
@@ -247,8 +247,8 @@ package struct StreamTree {
     /// Removes entries from the front; returns how many.
     ///
     /// - Parameters:
-    ///   - isApproximate: whole nodes alone go.
-    ///   - limit: at most so many entries go; 0 for any number. Counts whole nodes.
+    ///   - isApproximate: only whole nodes are removed.
+    ///   - limit: the maximum number of entries to remove; 0 for no limit. Counts whole nodes.
     mutating func trim(_ goal: TrimGoal, isApproximate: Bool, limit: Int) -> Int {
         var removed = 0
         while count > 0 {
@@ -268,7 +268,7 @@ package struct StreamTree {
         return removed
     }
 
-    /// Removes entries from the front of the first node, of which a part stays (or nothing but tombstones).
+    /// Trims entries within the first node, and removes the node if only tombstones would remain.
     private mutating func trimFirstNode(_ path: TreePath, _ goal: TrimGoal) -> Int {
         let old = StreamNode(page: path.leaf)
         var left = old.count
@@ -297,14 +297,14 @@ package struct StreamTree {
         return left
     }
 
-    /// Frees a part of what nobody uses any more.
+    /// Frees part of an unused tree.
     mutating func discard(budget: inout Int) -> Bool {
         var root = tree.root
         defer { tree.root = root }
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    /// Stops the process where the tree is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         if count == 0 {
             check(tree.root.kind == .streamNode && nodeCount == 0 && bytes == 0, "without entries there are no nodes")
@@ -323,7 +323,7 @@ package struct StreamTree {
 }
 
 extension CollectionLimits {
-    /// Whether a node takes no further entry of so many bytes of fields and values: Redis's rule.
+    /// Whether a node is too full for another entry with `entryBytes` of fields and values, by Redis's rule.
     @inline(__always)
     func isFull(_ node: StreamNode, entryBytes: Int) -> Bool {
         let bytesMax = streamNodeBytes <= 0 ? CollectionLimits.streamNodeBytesMax : streamNodeBytes

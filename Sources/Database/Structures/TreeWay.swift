@@ -1,16 +1,16 @@
 import Base
 
-/// A short note of the way from the root of a counted tree to one leaf: enough for a change after which every page has the
-/// children that it had before, which nearly every change is. Noting what `TreePath` does took longer than such a change.
+/// A compact path from the root of a counted tree to a leaf. It is enough for changes that add or remove no page, which nearly
+/// all are. Building a full `TreePath` took longer than such a change.
 struct TreeWay {
     /// Which child on each level, from the root on, six bits for each.
     private var indexes: UInt64 = 0
     private(set) var depth = 0
     /// The leaf at the end.
     private(set) var leaf: Page
-    /// Whether a page of the way has another owner.
+    /// Whether any page on the path is shared.
     private(set) var isShared: Bool
-    /// Whether a node below the root has so few children that it looks for a neighbour to merge with.
+    /// Whether a node below the root has so few children that it would try to merge.
     private(set) var isThin = false
 
     private static let indexBits = 6
@@ -25,7 +25,7 @@ struct TreeWay {
         Int(indexes >> UInt64(TreeWay.indexBits * level) & (1 << UInt64(TreeWay.indexBits) - 1))
     }
 
-    /// Goes down to child `index` of the node at which the way ends so far.
+    /// Extends the path to child `index` of its last node.
     @inline(__always)
     mutating func descend(_ index: Int) {
         check(depth < TreePath.depthMax && index < 1 << TreeWay.indexBits, "a tree is not deeper than its limit, nor wider")

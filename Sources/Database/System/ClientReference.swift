@@ -1,6 +1,6 @@
 import Base
 
-/// A client's connection, whichever node has it: the node's run, and the connection's number there.
+/// Identifies a client connection across the cluster: its node, that node's incarnation, and the connection's id there.
 package struct ClientReference: Hashable, Comparable, Sendable {
     package var owner: NodeID
     package var incarnation: Incarnation
@@ -16,17 +16,17 @@ package struct ClientReference: Hashable, Comparable, Sendable {
         (a.owner, a.incarnation, a.connection) < (b.owner, b.incarnation, b.connection)
     }
 
-    /// Bytes of it in a system record.
+    /// The encoded size.
     static let byteCount = 20
 
-    /// Appends it so that the order of bytes is that of the references.
+    /// Appends the reference in big-endian form, so that byte order matches `<`.
     func append(to buffer: ByteBuffer) {
         buffer.append(integer: owner.rawValue.bigEndian)
         buffer.append(integer: incarnation.rawValue.bigEndian)
         buffer.append(integer: connection.bigEndian)
     }
 
-    /// Reads what `append(to:)` wrote; nil where the bytes end before.
+    /// Reads what `append(to:)` wrote; nil if the input is too short.
     init?(_ reader: inout ByteReader) {
         guard let owner = reader.integer(UInt32.self), let incarnation = reader.integer(UInt64.self),
             let connection = reader.integer(UInt64.self)

@@ -1,50 +1,50 @@
 import Base
 import RESP
 
-/// What carrying out commands has to tell other clients than the one that asked: who had waited, who listens.
+/// Output of commands other than the caller's reply: replies to unblocked clients, pub/sub messages, invalidations.
 ///
-/// It is data: the node drains it after each item, and writes to the connections that it has. Nothing of it is replicated, and whoever
-/// applies entries for nobody (a start, a check, a tool) has no audience and gets none.
+/// The node drains it after each item and writes to its own connections, the *audience*. None of this is replicated. Without an
+/// audience (during recovery, in checkers and tools) nothing is collected.
 package final class Deliveries {
     package enum Delivery {
-        /// The reply of a command that had waited, as a range of `bytes`, and the number of what it hands over (0: nothing).
+        /// The reply to a blocked command, as a range of `bytes`, and the id of its pending delivery (0 for none).
         case reply(connection: UInt64, Range<Int>, handover: UInt64)
-        /// What was handed to a connection is its own now, or went back before.
+        /// The answer to `Notice.claim`: true if the pending delivery is still the connection's, false if it was undone.
         case claimed(connection: UInt64, Bool)
-        /// A script says something for the node's log, as a range of `bytes`; levels are those of `redis.log`.
+        /// A `redis.log` message for the node's log, as a range of `bytes`.
         case log(level: Int, Range<Int>)
-        /// A script of the audience's client has called a command, with an error or without. What monitors are shown of it is a range of
-        /// `bytes`, which is empty where there are none. The table keeps its commands: to count references would cost a short script more.
+        /// A local client's script called a command. The range of `bytes` is the MONITOR line, empty if there are no monitors.
+        /// The table owns the command; retaining it would slow down short scripts.
         case called(Unmanaged<Command>, database: Int, hasFailed: Bool, Range<Int>)
-        /// A message to some of `connections`, in the form of protocol 2, as a range of `bytes`. In protocol 3 its first byte is `>`.
+        /// A message to a range of `connections`, as a range of `bytes` in RESP2. For RESP3, replace its first byte with `>`.
         case message(Range<Int>, to: Range<Int>)
-        /// A key has changed, whose name is a range of `bytes`, for clients that keep what they have read. By whom: nil is who asked for the item at work,
-        /// 0 nobody of the audience.
+        /// An invalidation for client-side caching; the key is a range of `bytes`. `by` is the connection that made the change:
+        /// nil for the sender of the current item, 0 for no local client.
         case changedKey(Range<Int>, by: UInt64?)
-        /// All keys of a database have.
+        /// All keys of a database have changed.
         case changedAll
         /// Users have changed, or a parameter of access control.
         case accessChanged
-        /// A client lacked a right: a place in `denials`.
+        /// A client was denied permission: an index into `denials`.
         case denied(Int)
     }
 
-    /// Whether the audience shows to somebody what scripts call.
+    /// Whether a local client is running MONITOR, and so sees the commands that scripts call.
     package var showsCalls = false
-    /// The node's run whose connections are told; nil: nobody's.
+    /// The node incarnation whose connections get deliveries; nil for none.
     package var audience: (owner: NodeID, incarnation: Incarnation)?
-    /// In the order in which they were made.
+    /// The deliveries in order of creation.
     package private(set) var list: [Delivery] = []
-    /// What they refer to.
+    /// The data that the deliveries refer to.
     package let bytes = ByteBuffer()
     package private(set) var connections: [UInt64] = []
     package private(set) var denials: [(denial: Denial, command: Command, context: Denial.Context, connection: UInt64)] = []
-    /// Other nodes whose clients are told something: the leader lets them know at once that the entry is committed.
+    /// Other nodes whose clients have deliveries. The leader tells them at once that the entry is committed.
     package private(set) var awaitedBy: [NodeID] = []
-    /// Nodes with clients that keep copies of what they read, as far as this node has heard of it: they await every entry. Not replicated.
+    /// Nodes known to have clients with client-side caching. They need every commit at once. Not replicated.
     package private(set) var copyKeepers: [NodeID] = []
 
-    /// Whose waiting command is carried out (`Delivery.changedKey`).
+    /// The connection whose blocked command is being retried (`Delivery.changedKey`).
     private var changer: UInt64?
 
     /// Limits on `redis.log`. Its lines stay in memory until the script or transaction has ended.
@@ -54,18 +54,18 @@ package final class Deliveries {
 
     @inline(__always) package var isEmpty: Bool { list.isEmpty }
 
-    /// Whether a connection is the audience's.
+    /// Whether a client is connected to this node's current incarnation.
     func reaches(_ client: ClientReference) -> Bool {
         guard let audience else { return false }
         return audience.owner == client.owner && audience.incarnation == client.incarnation
     }
 
-    /// Lets `body` write the reply of a client's command that had waited; what it writes is dropped where the client is not the audience's.
-    /// It returns the number of what it hands over, or 0.
+    /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local. `body` returns the id
+    /// of its pending delivery, or 0.
     func reply(to client: ClientReference, version: RESPVersion, _ body: (ReplyWriter) -> UInt64) {
         let isHere = reaches(client)
         note(awaitedBy: client.owner)
-        // Not in `bytes`: what the command tells others comes there meanwhile.
+        // Use a separate buffer, because the command may append other deliveries to `bytes` meanwhile.
         let output = ByteBuffer(capacity: 64)
         changer = isHere ? client.connection : 0
         let handover = body(ReplyWriter(output, version: version, discards: !isHere))
@@ -77,7 +77,7 @@ package final class Deliveries {
         }
     }
 
-    /// Has the audience write a line into its log, where the script is one of its clients' (`owner` is nil for a read).
+    /// Queues a line for the node's log if a local client runs the script. `owner` is nil for a read.
     package func log(level: Int, _ text: ByteView, by owner: NodeID?) {
         guard let audience, owner == nil || owner == audience.owner else { return }
         logLineCount += 1
@@ -91,7 +91,7 @@ package final class Deliveries {
         list.append(.log(level: level, start..<bytes.count))
     }
 
-    /// Tells what a script of one of the audience's clients has called (`owner` is nil for a read).
+    /// Reports a command that a local client's script called. `owner` is nil for a read.
     package func called(_ command: Command, _ words: Arguments.Views, database: Int, hasFailed: Bool, by owner: NodeID?) {
         guard let audience, owner == nil || owner == audience.owner else { return }
         let start = bytes.count
@@ -101,23 +101,23 @@ package final class Deliveries {
         list.append(.called(.passUnretained(command), database: database, hasFailed: hasFailed, start..<bytes.count))
     }
 
-    /// Tells a client's node whether what was handed over is the client's.
+    /// Tells the client's node whether a pending delivery is still the client's.
     func claimed(by client: ClientReference, _ isItsOwn: Bool) {
         if reaches(client) { list.append(.claimed(connection: client.connection, isItsOwn)) }
     }
 
-    /// Notes that a client of a node is told something.
+    /// Notes that a client of `node` has a delivery.
     func note(awaitedBy node: NodeID) {
         if audience != nil && node != audience?.owner && !awaitedBy.contains(node) { awaitedBy.append(node) }
     }
 
-    /// Notes whether clients of a node keep copies.
+    /// Notes whether a node has clients with client-side caching.
     func note(_ node: NodeID, keepsCopies: Bool) {
         copyKeepers.removeAll { $0 == node }
         if keepsCopies { copyKeepers.append(node) }
     }
 
-    /// Sends a message to those of the audience that listen to a topic: `body` writes it once for all.
+    /// Sends a message to a topic's local subscribers. `body` writes it once for all of them.
     func send(to topic: Topic, _ body: (ReplyWriter) -> Void) {
         guard let audience else { return }
         topic.forEachNode(note(awaitedBy:))
@@ -128,7 +128,7 @@ package final class Deliveries {
         list.append(.message(start..<bytes.count, to: first..<connections.count))
     }
 
-    /// Sends a message to one client, if it is the audience's.
+    /// Sends a message to one client, if it is local.
     func send(to client: ClientReference, _ body: (ReplyWriter) -> Void) {
         if !reaches(client) { return }
         let (start, first) = (bytes.count, connections.count)
@@ -137,14 +137,15 @@ package final class Deliveries {
         list.append(.message(start..<bytes.count, to: first..<connections.count))
     }
 
-    /// Tells that a key has changed.
+    /// Queues an invalidation for a key.
     func changed(_ key: ByteView) {
         let start = bytes.count
         bytes.append(key)
         list.append(.changedKey(start..<bytes.count, by: changer))
     }
 
-    /// For what time has changed: the client whose command comes upon it is told, too, even with NOLOOP.
+    /// Attributes a change, such as an expiry, to no client. The client whose command triggered it is then notified even with
+    /// NOLOOP.
     func byNobody(_ change: () -> Void) {
         let before = changer
         changer = 0
@@ -152,26 +153,26 @@ package final class Deliveries {
         changer = before
     }
 
-    /// Tells that all keys of a database have changed: once for several that follow each other.
+    /// Queues an invalidation of all keys. Consecutive calls are merged.
     func changedAll() {
         if case .changedAll = list.last { return }
         list.append(.changedAll)
     }
 
-    /// Tells that users have changed: once for several changes that follow each other.
+    /// Reports that users have changed. Consecutive calls are merged.
     package func accessChanged() {
         if case .accessChanged = list.last { return }
         if audience != nil { list.append(.accessChanged) }
     }
 
-    /// Tells that a client of the audience lacked a right. Of a script that tries again and again, the first times.
+    /// Reports that a local client was denied permission. The number is capped, since a script may retry in a loop.
     func denied(_ denial: Denial, _ command: Command, _ context: Denial.Context, to connection: UInt64) {
         if audience == nil || denials.count >= 1024 { return }
         list.append(.denied(denials.count))
         denials.append((denial, command, context, connection))
     }
 
-    /// Forgets what was drained.
+    /// Clears the deliveries after the node has drained them.
     package func removeAll() {
         list.clear()
         bytes.removeAll()
@@ -180,15 +181,16 @@ package final class Deliveries {
         if !denials.isEmpty { denials = [] }
     }
 
-    /// Forgets who awaits the entries that are applied.
+    /// Resets `awaitedBy` after a series of entries has been applied.
     package func entriesApplied() { awaitedBy.removeAll(keepingCapacity: true) }
 }
 
 extension ByteBuffer {
-    /// Bytes shown of an argument; the rest is counted. A monitor does not have to copy values of 512 MiB.
+    /// The maximum bytes of an argument that MONITOR shows, so that it never copies a 512 MiB value. The rest is shown as a
+    /// count.
     private static let shownBytesMax = 4096
 
-    /// Appends a blank and an argument as MONITOR shows it.
+    /// Appends a space and an argument as MONITOR shows it.
     package func append(shown word: ByteView) {
         append(byte: 0x20)
         append(quoted: word.slice(0, min(word.count, ByteBuffer.shownBytesMax)))

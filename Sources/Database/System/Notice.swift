@@ -1,65 +1,69 @@
 import Base
 import RESP
 
-/// What a node tells the state machine by itself, as an item of the log that no client waits for. Raw values are part of the format of log
-/// entries; the item's first argument is this byte, the others depend on it.
+/// An internal command: a log item that a node proposes on its own, with no client waiting for it. Raw values are part of the log
+/// format. The item's first argument is this byte; each case describes the other arguments.
 package enum Notice: UInt8, Sendable {
-    /// A connection of the sender's present run is closed, or wants to be forgotten: its number (UInt64). Of one that is closed also the number of
-    /// `changes` up to which it has certainly been given all messages.
+    /// A connection of the sender's current incarnation was closed or reset. Arguments: its id (UInt64) and, if it was closed,
+    /// the sequence number up to which it has received all pub/sub messages.
     case clientGone = 1
-    /// Replies have left that handed something over: their numbers (UInt64 each).
+    /// Confirms pending deliveries whose replies were sent. Arguments: their ids (UInt64 each).
     case handedOver = 16
-    /// The sender can't be sure that what was handed to a client is still the client's, and asks: its number, the connection.
+    /// Asks whether a pending delivery is still valid, when the sender can't be sure. Arguments: its id and the connection.
     case claim = 17
-    /// There is no link with a node: its number, its run, its last item that was applied, and the entry up to which it may have applied the log.
+    /// A node is unreachable. Arguments: its id, its incarnation, its last applied item, and the last entry that it may have
+    /// applied.
     case nodeAbsent = 18
-    /// The sender is there again.
+    /// The sender is reachable again.
     case nodeBack = 19
-    /// The sender's run ends: all its connections are closed.
+    /// The sender is shutting down, and all its connections are closed.
     case runEnds = 20
-    /// A connection of the sender's present run watches nothing any more: its number (UInt64).
+    /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64).
     case unwatched = 32
-    /// Keys that were read and are not there: the database (one byte), and the keys.
+    /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
     case keysMissed = 48
-    /// Whether clients of the sender keep copies of what they read (1 or 0): it wants to hear of every entry at once.
+    /// Whether the sender has clients with client-side caching (1 or 0), and so needs every commit at once.
     case keepsCopies = 49
-    /// The name of a connection that is about to listen: its number (UInt64), and the name.
+    /// Names a connection that is about to subscribe. Arguments: its id (UInt64) and the name.
     case listenerNamed = 64
-    /// The sender has lost sight of a node: its number, its run, and the number of `changes` up to which its clients have certainly been given all
-    /// messages.
+    /// The sender lost contact with a node. Arguments: the node's id, its incarnation, and the sequence number up to which its
+    /// clients have received all pub/sub messages.
     case nodeUnheard = 65
-    /// The named clients of the sender's present run have certainly been given all messages up to this number of `changes`.
+    /// The named clients of the sender's current incarnation have received all pub/sub messages up to this sequence number.
     case listenersReached = 66
-    /// The source of a script that the sender is about to run as a read, to be kept for EVALSHA. From version 3 of the cluster on.
+    /// Caches for EVALSHA the source of a script that the sender is about to run as a read. Since cluster version 3.
     case scriptOffered = 79
-    /// A script may take so many stretches of instructions (`ScriptOrders`): the index of its entry, its number there, the stretches. From version 3 of the
-    /// cluster on, as the next one.
+    /// Extends a script's instruction quota (`ScriptOrders`). Arguments: its entry's index, its number within the entry, and the
+    /// total number of quotas. Since cluster version 3, like the next case.
     case scriptGoesOn = 80
-    /// A script that has written nothing ends where it stands: the index of its entry, its number there.
+    /// Kills a script that has not written. Arguments: its entry's index and its number within the entry.
     case scriptEnds = 81
-    /// All members run releases that know this version of the cluster: it counts from here on. From version 3 on a second number, 1, says
-    /// that the cluster is new and begins in protected mode.
+    /// Raises the cluster version, once all members support it. Since version 3, a second argument of 1 means that the cluster is
+    /// new and starts in protected mode.
     case clusterVersion = 96
-    /// A node was removed from the cluster long enough ago: none of its clients is there any more.
+    /// A node was removed from the cluster long enough ago that its clients are certainly gone.
     case nodeRemoved = 97
-    /// The users that the sender was started with (`Users.text`). They count where none was ever set. From version 3 on, as the next one.
+    /// The users that the sender was started with (`Users.text`). Ignored if users were ever set. Since version 3, like the next
+    /// case.
     case firstUsers = 112
-    /// ACL LOAD: these users take the place of all. The one notice that a client waits for.
+    /// ACL LOAD: replaces all users. The only internal command that a client waits for.
     case usersLoaded = 113
-    /// The leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`. From version 4 on, as the next one.
+    /// The leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`. Since version 4, like the next
+    /// case.
     case memoryBudget = 128
     /// The leader's term (UInt64), and the keys to evict (`EvictedKey` each).
     case evict = 129
     /// TIME has answered reads on the sender with times before this one (UInt64, microseconds). From version 4 on.
     case readTime = 184
-    /// Every replica computes the digest of its state after this entry: the ids of the voters. From version 4 on, as the next one.
+    /// Every replica computes the digest of its state after this entry. Arguments: the voters' ids. Since version 4, like the
+    /// next case.
     case digestRequested = 168
     /// The sender's digest: the index of the entry that requested it, the high half, the low half.
     case digestComputed = 169
 }
 
 extension StateMachine {
-    /// Carries out the notice that `nextItem` found. One that is malformed, or that this release does not know, does nothing on any node.
+    /// Executes the internal command that `nextItem` found. Every node ignores one that is malformed or unknown to this release.
     func takeNotice(_ reply: ReplyWriter) {
         let item = execution.item
         guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]) else { return }
@@ -104,7 +108,7 @@ extension StateMachine {
         case .memoryBudget: takeMemoryBudget(numbers)
         case .runEnds: runsOver(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
         case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.clock.raise(to: numbers[0]) }
-        // Orders were looked for before this entry's turn came.
+        // These were already handled by looking ahead in the log (`hearOrders`).
         case .scriptGoesOn, .scriptEnds: return
         // The node compares digests, outside of the state that they describe.
         case .digestRequested, .digestComputed: return

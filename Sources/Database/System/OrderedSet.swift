@@ -1,7 +1,7 @@
-/// A set that keeps its elements in ascending order: the building block of the indexes over system records and clients.
+/// A set that keeps its elements in ascending order: the building block of the indexes over system keys and clients.
 ///
-/// Elements lie in sorted pages of bounded size. A search is two binary searches, and an insertion or removal moves the elements of one page, so
-/// N clients that come or go cost N log N and not N². A set of up to one page is a single array.
+/// Elements are stored in sorted pages of bounded size. A search is two binary searches, and an insertion or removal moves the
+/// elements of one page, so adding or removing N clients costs N log N and not N². A set of up to one page is a single array.
 package struct OrderedSet<Element: Comparable>: Sequence {
     private static var pageCountMax: Int { 64 }
 

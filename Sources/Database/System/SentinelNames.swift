@@ -1,17 +1,17 @@
 import Base
 
-/// `sentinel-master-names`: the names by which clients of Sentinel know the cluster. They are told nothing under another name, as two sets of data that such
-/// clients keep apart by names would become one.
+/// `sentinel-master-names`: the master names under which Sentinel clients find the cluster. Other names get no answer, because
+/// two data sets that a client keeps apart by name would otherwise be merged.
 package enum SentinelNames {
     package static let parameter: StaticString = "sentinel-master-names"
-    /// Until somebody sets others: the name of Redis's own examples.
+    /// The default: the name used in Redis's examples.
     static let first = ["mymaster"]
     private static let namesMax = 16
     private static let bytesMax = 1024
     package static let objection =
         "sentinel-master-names has 1 to \(namesMax) names of printable characters, and at most \(bytesMax) bytes"
 
-    /// The names, which stand between blanks; nil where they are none.
+    /// Parses the space-separated names; nil if they are invalid.
     package static func names(_ text: ByteView) -> [String]? {
         if text.count > bytesMax || !text.array.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) { return nil }
         let names = text.text.split(separator: " ").map(String.init)
@@ -20,7 +20,7 @@ package enum SentinelNames {
 }
 
 extension Execution {
-    /// Sets the names that a text has.
+    /// Sets the names from a space-separated list.
     package func setSentinelNames(_ text: ByteView) {
         let names = SentinelNames.names(text) ?? SentinelNames.first
         if names == SentinelNames.first {
@@ -32,7 +32,7 @@ extension Execution {
     }
 }
 
-/// One record, where the names are not the first ones.
+/// A single system key, present only if the names differ from the default.
 struct SentinelNameRecords: SystemTable {
     static let kind = SystemRecordKind.sentinelNames
 
@@ -46,6 +46,6 @@ struct SentinelNameRecords: SystemTable {
 }
 
 extension StateMachine {
-    /// By which names clients of Sentinel know the cluster.
+    /// The master names under which Sentinel clients find the cluster.
     package var sentinelNames: [String] { execution.sentinelNames }
 }

@@ -1,61 +1,61 @@
 import Base
 
-/// What a system record is about. Raw values are part of the format of stored states.
+/// The kinds of system keys ("system records"). Raw values are part of the state file format.
 package enum SystemRecordKind: UInt8, CaseIterable {
-    /// A command that waits for data.
+    /// A blocked command.
     case waiter = 1
-    /// What was popped for a client that has not confirmed it.
+    /// A pending delivery: a popped element that its client has not confirmed.
     case handover = 2
     /// A key that a client watches.
     case watch = 3
-    /// A channel or pattern that a client listens to.
+    /// A client's subscription to a channel or pattern.
     case subscription = 4
-    /// The latest messages of a channel.
+    /// A message in a channel's history.
     case history = 5
-    /// The reply of a command that is executed once.
+    /// A KV.ONCE reply stored before cluster version 4.
     case onceReply = 6
     /// A script, or a library of functions.
     case script = 7
-    /// A node that nothing is heard of: its clients are passed over.
+    /// An unreachable node, whose blocked clients are skipped.
     case absentNode = 8
-    /// The name of a client that listens.
+    /// The name of a subscriber.
     case listenerName = 9
-    /// Up to where a named client that is gone has got the messages of a channel or pattern.
+    /// The position of a disconnected named subscriber in a channel or pattern.
     case departure = 10
-    /// Up to where the named clients of a node's run have got all messages, and whether another node has lost sight of it.
+    /// How far a node's named subscribers have received all messages, and whether a peer has lost contact with the node.
     case listeningRun = 11
-    /// Patterns of channels whose messages do not go through the log.
+    /// The patterns of volatile channels, whose messages bypass the log.
     case volatileChannels = 12
-    /// By which names clients of Sentinel know the cluster.
+    /// The master names under which Sentinel clients find the cluster.
     case sentinelNames = 13
     /// A user with its rules.
     case user = 14
-    /// The reply of a command that is executed once, under its user and id. From cluster version 4 on.
+    /// A KV.ONCE reply, keyed by user and id. Since cluster version 4.
     case userOnceReply = 17
 }
 
-/// System records: what the state machine keeps besides the data of users, such as waiting commands and subscriptions.
+/// System keys, called "records" in the code: replicated state other than user data, such as blocked commands and subscriptions.
 ///
-/// They are entries of a keyspace that no command reaches, behind the numbered databases. So they are in every record of the state, and have
-/// digests and deadlines as keys have them. What has to be found fast has an index beside them, which is made anew when a state is
-/// loaded. Each kind is a `SystemTable`.
+/// They live in an extra keyspace, after the numbered databases, that no command can reach. So they are part of every serialized
+/// state, and have digests and expiry times like other keys. In-memory indexes give fast lookups and are rebuilt when a state is
+/// loaded. Each kind of system key has a `SystemTable`.
 extension Execution {
-    /// Sets a record, whatever was there.
+    /// Sets or overwrites a system key.
     ///
-    /// - Parameter deadline: when it expires, in milliseconds since 1970 (`systemRecordExpired`).
+    /// - Parameter deadline: its expiry time, in milliseconds since 1970 (`systemRecordExpired`).
     package func setRecord(_ kind: SystemRecordKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
         let stamp = stamp()
         system.setString(
             systemKeys.key(kind, key), value, form: .plain, deadline: deadline.map { .at($0) } ?? .none, stamp: stamp)
     }
 
-    /// The value of a record, valid until the next change; nil where there is none.
+    /// The value of a system key, valid until the next change; nil if it does not exist.
     package func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
 
-    /// A record with its deadline, which may have come.
+    /// A system key with its expiry time, even if that has passed.
     func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(systemKeys.key(kind, key)) }
 
-    /// Removes a record; false where there is none.
+    /// Removes a system key; false if it does not exist.
     @discardableResult
     package func removeRecord(_ kind: SystemRecordKind, _ key: ByteView) -> Bool {
         let key = systemKeys.key(kind, key)
@@ -64,7 +64,7 @@ extension Execution {
         return system.remove(key)
     }
 
-    /// Calls `body` with every record of a kind, in an order that means nothing: key, value, deadline.
+    /// Calls `body` with the key, value and expiry time of every system key of a kind, in no particular order.
     package func forEachRecord(_ kind: SystemRecordKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
         if system.count == 0 { return }
         system.forEachSubtable { subtable in
@@ -75,6 +75,6 @@ extension Execution {
         }
     }
 
-    /// A number as the key of a record.
+    /// Encodes a number as the name of a system key.
     func sequenceKey(_ number: UInt64) -> ByteView { systemKeys.number(number) }
 }

@@ -1,39 +1,40 @@
 import Base
 import RESP
 
-/// A table of the replicated state besides the data of users: the system records of one kind.
+/// Handles the system keys of one kind: validates and indexes them, and cleans them up.
 ///
-/// They are written with `Execution.setRecord`. That every record of the state has them, that they have digests, deadlines and a share of the memory, comes with
-/// the keyspace that they lie in. The rest is here: a new table is a `SystemRecordKind`, a type with these functions, and a line in `SystemTables.all`.
+/// They are written with `Execution.setRecord`. Their keyspace provides serialization, digests, expiry and memory accounting. To
+/// add a table, add a `SystemRecordKind`, a type that conforms to this protocol, and a line in `SystemTables.all`.
 protocol SystemTable: SendableMetatype {
     static var kind: SystemRecordKind { get }
-    /// Which of its records have a deadline.
+    /// Which of its keys have an expiry time.
     static var deadlines: SystemTables.Deadlines { get }
 
-    // MARK: a state that was loaded
+    // MARK: loading
 
-    /// Begins to look at the records of a state. Whoever wrote its bytes, and reckoned their digest right, gets an error or a machine that works.
+    /// Creates a validator for one loaded state. Even crafted input with a correct digest must give an error or a working
+    /// machine.
     init()
-    /// Whether a record is whole: what `index` and the commands can rely on.
+    /// Whether a key is well-formed, so that `index` and the commands can rely on it.
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool
-    /// Whether the records that were accepted fit each other.
+    /// Whether the accepted keys are consistent with each other.
     var fits: Bool { get }
-    /// Makes anew what is kept beside the records to find them fast.
+    /// Rebuilds the in-memory index.
     static func index(_ execution: Execution)
 
-    // MARK: forgetting
+    // MARK: cleanup
 
-    /// A record's deadline has come, and it is gone.
+    /// Called after a key has expired and been removed.
     ///
-    /// - Parameter bytes: of its value.
+    /// - Parameter bytes: the size of its value.
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution)
-    /// A connection is closed, or wants to be forgotten: nothing is kept for it any more.
+    /// Removes the state of a connection that was closed or reset.
     ///
-    /// - Parameter sequence: of one that is closed: up to where it has been given all messages.
+    /// - Parameter sequence: if it was closed, the sequence number up to which it received all pub/sub messages.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution)
-    /// A node's runs before one are over, and with them all their connections.
+    /// Removes the state of all connections of a node's incarnations before `incarnation`.
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution)
-    /// Whether anything is kept for clients of such runs.
+    /// Whether the table holds anything for clients of those incarnations.
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool
 }
 
@@ -48,7 +49,7 @@ extension SystemTable {
 }
 
 enum SystemTables {
-    /// All tables. What is forgotten changes the state, so it is the same order on all nodes: an order that changes needs another `ClusterVersion`.
+    /// All tables. Cleanup runs in this order and changes replicated state, so changing the order needs a new `ClusterVersion`.
     static let all: [any SystemTable.Type] = [
         SubscriptionRecords.self,
         HistoryRecords.self,
@@ -87,22 +88,22 @@ enum SystemTables {
         }
     }
 
-    /// What the records of a loaded state are proved with.
+    /// The context for validating the system keys of a loaded state.
     struct LoadedState {
-        /// No record is younger than the last change.
+        /// The state's change counter, which no sequence number may exceed.
         let changes: UInt64
         let table: CommandTable
-        /// For the words of commands.
+        /// Scratch space for the arguments of stored commands.
         let words = Arguments()
 
-        /// The number in a key that `Execution.sequenceKey` has made of a count of changes.
+        /// Decodes a sequence number written by `Execution.sequenceKey`; nil if it is invalid.
         func sequence(_ key: ByteView) -> UInt64? {
             if key.count != 8 { return nil }
             let number = key.integer(at: 0, as: UInt64.self).bigEndian
             return number <= changes ? number : nil
         }
 
-        /// Whether such a key is a node's number.
+        /// Whether a key written by `Execution.sequenceKey` holds a node id.
         func isNode(_ key: ByteView) -> Bool {
             key.count == 8 && UInt32(exactly: key.integer(at: 0, as: UInt64.self).bigEndian) != nil
         }
@@ -110,7 +111,7 @@ enum SystemTables {
 }
 
 extension Execution {
-    /// Whether all system records of a loaded state are whole and fit each other.
+    /// Whether all system keys of a loaded state are well-formed and consistent.
     func provesSystemRecords() -> Bool {
         if system.count == 0 { return true }
         let state = SystemTables.LoadedState(changes: changes, table: table)
@@ -133,7 +134,7 @@ extension Execution {
         return isSound && tables.allSatisfy(\.fits)
     }
 
-    /// Removes a record whose deadline has come, and does what that means.
+    /// Removes an expired system key and notifies its table.
     func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemRecordKind(rawValue: key[0]) else { unreachable("a system record has a kind") }
@@ -145,26 +146,26 @@ extension Execution {
 }
 
 extension StateMachine {
-    /// Makes the indexes of the system records anew, after a state was loaded.
+    /// Rebuilds the indexes of the system keys after a state was loaded.
     func indexSystemRecords() {
         check(open == nil, "indexes are made between two entries")
         for table in SystemTables.all { table.index(execution) }
     }
 
-    /// Forgets what a connection had in the state: it waits for nothing any more, watches and listens to nothing.
+    /// Removes a connection's blocked command, watches and subscriptions.
     ///
-    /// - Parameter sequence: of one that is closed: up to where it has been given all messages.
+    /// - Parameter sequence: if it was closed, the sequence number up to which it received all pub/sub messages.
     func clientGone(_ client: ClientReference, after sequence: UInt64? = nil) {
         for table in SystemTables.all { table.clientGone(client, after: sequence, execution) }
     }
 
-    /// Forgets what all connections of a node's earlier runs had in the state.
+    /// Removes the state of all connections of a node's earlier incarnations.
     func runsOver(of owner: NodeID, before incarnation: Incarnation) {
         for table in SystemTables.all { table.runsOver(of: owner, before: incarnation, execution) }
         execution.deliveries.note(owner, keepsCopies: false)
     }
 
-    /// Whether the state keeps anything for clients of a node's runs before one.
+    /// Whether the state holds anything for clients of a node's incarnations before `incarnation`.
     package func hasClients(of owner: NodeID, before incarnation: Incarnation) -> Bool {
         SystemTables.all.contains { $0.hasClients(of: owner, before: incarnation, execution) }
     }

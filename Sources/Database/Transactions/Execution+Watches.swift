@@ -1,28 +1,28 @@
 import Base
 import RESP
 
-/// WATCH: what a client watches is replicated, by its node's run and its connection, and changes by entries of the log alone. So a watch
-/// outlives leaders and the restarts of other nodes, and every way in which a key can change is seen.
+/// WATCH. Watches are replicated, keyed by `ClientReference`, and change only through log entries. So a watch survives leader
+/// changes and restarts of other nodes, and sees every change of its key.
 ///
-/// Its records (`WatchRecords`): the client and, while nothing has changed, one for each key (database, name), with what the key was; one
-/// without a key says that something has.
+/// While its watches are intact, a client has one system key (`WatchRecords`) per watched key. It is named by client, database
+/// and key, and holds the key's state at WATCH. After a change, a single system key named by the client alone replaces them.
 extension Execution {
-    /// Keys that one client may watch.
+    /// The maximum number of keys that one client may watch.
     static let watchedKeysMax = 1 << 16
-    /// Bytes of the names of all keys that are watched.
+    /// The maximum total size of the names of all watched keys.
     static let watchedBytesMax = 64 << 20
 
-    /// WATCH, for the keys in `arguments`.
+    /// Executes WATCH for the keys in `arguments`.
     package func watchArguments() {
         if item.kind == .transaction { return reply.error("ERR WATCH inside MULTI is not allowed") }
         let client = item.client
         let watcher = watches.watcher(client)
-        // Whoever has lost already can't lose more.
+        // The transaction will abort anyway.
         if watcher?.isBroken ?? false { return reply.ok() }
         var bytes = 0
         for index in 1..<arguments.count { bytes += arguments[index].count }
         if let objection = objection(toWatching: arguments.count - 1, bytes: bytes, watcher) {
-            // What it counts on does not hold: nothing goes through that was to depend on these keys.
+            // The keys are not watched, so the transaction that depends on them must abort.
             if let watcher { watches.break(watcher) }
             return reply.error(text: objection)
         }
@@ -56,7 +56,7 @@ extension Execution {
             of: client)
     }
 
-    /// Fields of a hash that are not due.
+    /// The number of unexpired fields of a hash.
     private func visibleFields(_ entry: StoredKey) -> Int {
         guard entry.hasFieldDeadlines else { return entry.elementCount }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
@@ -64,9 +64,9 @@ extension Execution {
         return hash.count
     }
 
-    // MARK: the end of a watch
+    // MARK: ending a watch
 
-    /// Ends what a client watches; says whether all of it is as it was. A client that watches nothing has lost nothing.
+    /// Removes a client's watches. Returns true if no watched key has changed, or if it had no watches.
     @discardableResult
     package func stopWatching(_ client: ClientReference) -> Bool {
         guard let watcher = watches.watcher(client) else { return true }
@@ -81,7 +81,7 @@ extension Execution {
         return isIntact
     }
 
-    /// Time passes without a command: a key may have been due since, or a field of it.
+    /// Whether the key and its hash fields have not expired since WATCH. Expiry can happen without any command.
     private func isAsItWas(_ key: WatchTable.Key) -> Bool {
         if !key.wasAlive { return true }
         return key.name.withView { name in
@@ -100,17 +100,17 @@ extension Execution {
 
     // MARK: changes
 
-    /// Notes that a key has changed, was made or is about to go.
+    /// Notes that a key was changed or created, or is about to be deleted.
     func breakWatches(_ name: ByteView, _ database: Int) {
         watches.changed(name, database) { key in
-            // That a key goes which was due at WATCH already, or came due with SWAPDB, is no change.
+            // Deleting a key that had already expired at WATCH, or swapping in an expired one with SWAPDB, is not a change.
             if key.wasAlive { return true }
             guard let entry = keyspaces[database].find(name) else { return true }
             return isAlive(entry)
         }
     }
 
-    /// Notes that all keys of a database are about to go, or that it gets those of `other`.
+    /// Notes that a database is about to be flushed, or swapped with `other`.
     func breakWatches(ofAll database: Int, replacedBy other: Int? = nil) {
         watches.changedAny { key in
             if key.database != database { return false }
@@ -125,7 +125,7 @@ extension Execution {
         keyspaces[database].find(name).map { isAlive($0) } ?? false
     }
 
-    /// Writes down who lost its watch in the item that ends.
+    /// At the end of an item, stores which watches it broke.
     func settleWatches() {
         let broken = watches.takeBroken()
         if broken.isEmpty { return }

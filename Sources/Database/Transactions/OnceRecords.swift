@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The replies of commands that are carried out once (`Execution.carryOutOnce`).
+/// The system keys of KV.ONCE replies stored before cluster version 4 (`Execution.carryOutOnce`).
 struct OnceRecords: SystemTable {
     static let kind = SystemRecordKind.onceReply
     static let deadlines = SystemTables.Deadlines.all

@@ -1,6 +1,6 @@
 import Base
 
-/// An id of KV.ONCE, with what it was given to.
+/// A KV.ONCE id and the digest of its command.
 struct OnceID: Equatable {
     var id: [UInt8]
     var digest: Digest
@@ -11,14 +11,15 @@ struct OnceID: Equatable {
 /// How many KV.ONCE replies are remembered for one user, and for how long. At a limit the oldest reply is forgotten.
 struct OnceLimits: Equatable {
     var replies = 100_000
-    /// Of ids and replies.
+    /// The total size of ids and replies.
     var bytes = 64 << 20
     var seconds = 86_400
 }
 
-/// The replies stored before cluster version 4, when all users shared one window: the index of the system records of kind `onceReply`.
+/// The replies stored before cluster version 4, when all users shared one window: the index of the system keys of kind
+/// `onceReply`.
 struct OnceWindow {
-    /// Oldest first. A record may be gone already, by its deadline.
+    /// Oldest first. May include replies that have already expired.
     private var order = RingBuffer<(sequence: UInt64, id: [UInt8])>()
     private(set) var count = 0
     private(set) var byteCount = 0
@@ -31,10 +32,10 @@ struct OnceWindow {
         byteCount += bytes
     }
 
-    /// Forgets the place of the oldest, whose record is gone.
+    /// Drops the oldest element of `order`, after its reply was removed.
     mutating func dropOldest() { _ = order.popFirst() }
 
-    /// Counts a record that goes.
+    /// Accounts for a removed reply.
     mutating func removed(bytes: Int) {
         count -= 1
         byteCount -= bytes

@@ -1,21 +1,21 @@
 import Base
 import RESP
 
-/// What the node with the connection does for a transaction while the state machine carries it out. On all other nodes there is nobody, and
-/// nothing of the state hangs on it.
+/// Services that the client's node provides while the state machine executes a transaction. Other nodes have no host, so
+/// replicated state must never depend on it.
 package protocol TransactionHost: AnyObject {
-    /// Answers a command that nodes answer by themselves (PING, CLIENT, INFO, …).
+    /// Answers a node-local command (PING, CLIENT, INFO, …).
     ///
-    /// - Returns: where the replies behind it go: the command may change how the connection wants them.
+    /// - Returns: the writer for the following replies, since the command may change the connection's reply mode.
     func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter
 
-    /// A command of the transaction was carried out, and has replied.
+    /// Called after a command of the transaction has executed and replied.
     func carriedOut(_ command: Command, _ words: Arguments)
 }
 
-/// Transactions: one item of the log is carried out as a whole, so nobody sees a part of it, and no other command comes between.
+/// Transactions. A transaction is one log item, so it is atomic and no other command runs in between.
 extension StateMachine {
-    /// Carries out the transaction in `arguments`. As in Redis an error of one command takes nothing back and stops nothing.
+    /// Executes the transaction in `arguments`. As in Redis, a failing command neither rolls back nor stops the others.
     func executeTransaction(_ reply: ReplyWriter) {
         execution.select(execution.item.database)
         guard let item = TransactionItem.Reader(arguments) else {
@@ -28,7 +28,7 @@ extension StateMachine {
             digest.append(UInt64(execution.item.database))
             execution.appendUser(to: &digest)
             for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
-            // Not the flags: whoever sends it again need not watch anything.
+            // Exclude the flags, because a retry need not watch anything.
             digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))
             let watches = item.flags & TransactionItem.watches != 0
             let sent = OnceID(id: id.array, digest: digest, user: execution.item.user)
@@ -43,7 +43,7 @@ extension StateMachine {
             execution.refuse("EXECABORT Transaction discarded because of: \(error)", reply)
             return
         }
-        // Where the client says that it watches keys and nobody knows of it, its WATCH was refused: what it counts on does not hold.
+        // If the client claims to watch keys but has no watch here, its WATCH was refused, so the transaction must abort.
         let isUnknown = item.flags & TransactionItem.watches != 0 && execution.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown
         guard let once else { return holds ? carryOut(item, reply) : reply.nullArray() }
@@ -57,7 +57,7 @@ extension StateMachine {
         carryOut(item, behind: 0, from: 0, reply)
     }
 
-    /// Carries out the commands behind the first `done`, whose words begin at `first`.
+    /// Executes the commands after the first `done`; their arguments start at index `first`.
     private func carryOut(_ item: TransactionItem.Reader, behind done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
         for number in done..<item.commands {
@@ -78,7 +78,7 @@ extension StateMachine {
         }
     }
 
-    /// Carries out the command in `innerArguments`; returns where the next one replies.
+    /// Executes the command in `innerArguments`; returns the writer for the next reply.
     private func carryOutInner(_ reply: ReplyWriter) -> ReplyWriter {
         var reply = reply
         let resolution = execution.table.resolve(innerArguments)
@@ -103,7 +103,7 @@ extension StateMachine {
         return reply
     }
 
-    /// SELECT, for the commands behind it. The node takes the database over for the connection.
+    /// Applies SELECT to the rest of the transaction. The client's node then adopts the database for the connection.
     private func selectWithin(_ reply: ReplyWriter) {
         guard let number = parseInteger(innerArguments[1]) else { return reply.error(StateMachine.notInteger) }
         if number < 0 || number >= Int64(Execution.databases) { return reply.error("ERR DB index is out of range") }

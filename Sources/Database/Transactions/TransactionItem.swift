@@ -1,16 +1,16 @@
 import Base
 import RESP
 
-/// How a transaction stands in an item of the log (`CommandBatch.ItemKind.transaction`): the words of its commands one behind the other, and
-/// behind them one more, its table:
+/// The encoding of a transaction as a log item (`CommandBatch.ItemKind.transaction`): the arguments of all its commands in order,
+/// then one more argument that holds a table:
 ///
-///     UInt8 flags | varint commands | for each: varint words | the id of KV.ONCE, if there is one
+///     UInt8 flags | varint commands | for each: varint argument count | the KV.ONCE id, if there is one
 ///
-/// The table stands last because it is known last: a node gathers the words as they come, and moves none of them.
+/// The table comes last so that a node can append arguments as they arrive, without moving them.
 package enum TransactionItem {
-    /// The client watches keys: where the state does not know what it watches, nothing is carried out.
+    /// Flag: the client watches keys. If the state has no watch for it, the transaction aborts.
     package static let watches: UInt8 = 1
-    /// It is carried out once: an id stands at the end.
+    /// Flag: the table ends with a KV.ONCE id.
     package static let once: UInt8 = 2
 
     /// Begins the table.
@@ -19,15 +19,15 @@ package enum TransactionItem {
         buffer.append(variable: UInt64(commands))
     }
 
-    /// Reads the words of one command after the other.
+    /// Reads the argument count of each command in turn.
     struct Reader {
         let flags: UInt8
         let commands: Int
-        /// Of KV.ONCE.
+        /// The KV.ONCE id.
         let id: ByteView?
         private var table: ByteReader
 
-        /// Nil where the table does not fit the words: then no command is carried out.
+        /// Nil if the table does not match the arguments. Then no command executes.
         init?(_ arguments: Arguments) {
             table = ByteReader(arguments[arguments.count - 1])
             guard let flags = table.integer(UInt8.self), let commands = table.variable(), commands < UInt64(arguments.count)
@@ -45,7 +45,7 @@ package enum TransactionItem {
             if words != UInt64(arguments.count - 1) || rest.isEmpty != (id == nil) { return nil }
         }
 
-        /// How many words the next command has.
+        /// The argument count of the next command.
         mutating func next() -> Int {
             guard let count = table.variable() else {
                 unreachable("no more commands are read than there are")

@@ -1,12 +1,12 @@
 import Base
 
-/// The remembered KV.ONCE replies of each user, oldest first: the index of the system records of kind `userOnceReply`.
+/// The remembered KV.ONCE replies of each user, oldest first: the index of the system keys of kind `userOnceReply`.
 ///
-/// Each user has a window of the full size (`OnceLimits`). All windows together may hold `windowsMax` times as much. Beyond that the user who holds
-/// the most loses replies, so a user never loses one while it holds less than an equal share of the total.
+/// Each user has a window of the full size (`OnceLimits`). All windows together may hold `windowsMax` times as much. Beyond that
+/// the user who holds the most loses replies, so a user never loses one while it holds less than an equal share of the total.
 struct UserOnceWindows {
     static let windowsMax: Int = 4
-    /// A record's key is the user's tag (a digest of the name), followed by the id.
+    /// The name of a system key is the user's tag (a digest of the name), followed by the id.
     static let tagBytes: Int = 8
 
     private struct Place: Comparable {
@@ -70,7 +70,7 @@ struct UserOnceWindows {
         bytes.add(-(key.count - UserOnceWindows.tagBytes + valueBytes), to: user)
     }
 
-    /// The key of the next record to forget after the record `key` was added; nil if all limits hold.
+    /// The next reply to remove after the reply `key` was added; nil if all limits hold.
     func excess(over limits: OnceLimits, after key: ByteView) -> [UInt8]? {
         let writer = UserOnceWindows.user(of: key)
         let user = bytes.userInExcess(of: limits.bytes, after: writer) ?? replies.userInExcess(of: limits.replies, after: writer)

@@ -1,10 +1,10 @@
 import Base
 
-/// What clients watch (`Execution.watchArguments`).
+/// The system keys of watches (`Execution.watchArguments`).
 struct WatchRecords: SystemTable {
     static let kind = SystemRecordKind.watch
 
-    /// Clients that watch keys, and those that have lost their watch.
+    /// The clients with intact watches, and those with a broken watch.
     private var watching: Set<ClientReference> = []
     private var broken: Set<ClientReference> = []
 

@@ -1,16 +1,15 @@
 import Base
 
-/// The keys that clients watch for their transactions, as an index of the system records of the kind `watch`: who watches a key is found by
-/// every change of it, and nobody else pays.
+/// The in-memory index of the system keys of kind `watch`. A change looks up only the watchers of its key.
 ///
-/// A client whose key has changed is *broken*: its next EXEC carries out nothing. Its keys are then of no interest any more.
+/// A client's watch is *broken* once one of its keys has changed. Its next EXEC aborts, so its keys are no longer tracked.
 final class WatchTable {
     /// A key as it was at WATCH.
     struct Key {
         let database: Int
         let name: [UInt8]
         let wasAlive: Bool
-        /// Fields of a hash that have deadlines: when one is over, the hash has changed though nobody did anything. -1 without such fields.
+        /// For a hash with field TTLs, the number of unexpired fields, which detects a later field expiry. Otherwise -1.
         let fields: Int
     }
 
@@ -25,7 +24,7 @@ final class WatchTable {
     /// One key of one watcher.
     private struct Link: Comparable {
         let watcher: Watcher
-        /// In `watcher.keys`.
+        /// An index into `watcher.keys`.
         let index: Int
 
         static func == (a: Link, b: Link) -> Bool { a.watcher === b.watcher && a.index == b.index }
@@ -43,7 +42,7 @@ final class WatchTable {
     private var byKey: [UInt64: OrderedSet<Link>] = [:]
     /// Those that broke since the last `takeBroken`.
     private var broken: [Watcher] = []
-    /// Bytes of all keys' names.
+    /// The total size of all watched keys' names.
     private(set) var byteCount = 0
 
     init(seed: UInt64) { self.seed = seed }
@@ -54,7 +53,7 @@ final class WatchTable {
 
     private func slot(_ name: ByteView, _ database: Int) -> UInt64 { hash(name, seed: seed &+ UInt64(database)) }
 
-    /// Adds a key, or with nil notes that one has changed already.
+    /// Adds a watched key; nil marks the client's watch as already broken.
     func add(_ key: Key?, of client: ClientReference) {
         let watcher = watchers[client] ?? Watcher(client)
         if watchers.updateValue(watcher, forKey: client) == nil { clients.insert(client) }
@@ -90,7 +89,7 @@ final class WatchTable {
         clients.remove(watcher.client)
     }
 
-    /// Breaks those who watch a key that has changed, where `isChange` agrees.
+    /// Breaks the watches on a changed key for which `isChange` returns true.
     func changed(_ name: ByteView, _ database: Int, _ isChange: (Key) -> Bool) {
         guard let found = byKey[slot(name, database)] else { return }
         for link in found where !link.watcher.isBroken {
@@ -100,13 +99,13 @@ final class WatchTable {
         }
     }
 
-    /// Breaks those who watch any key for which `isChange` holds.
+    /// Breaks the watches on all keys for which `isChange` returns true.
     func changedAny(_ isChange: (Key) -> Bool) {
-        // In any order: nothing is seen of it (`takeBroken`).
+        // The order does not matter, because `takeBroken` sorts.
         for watcher in watchers.values where !watcher.isBroken && watcher.keys.contains(where: isChange) { `break`(watcher) }
     }
 
-    /// Notes that a client has lost its watch.
+    /// Marks a client's watch as broken.
     func `break`(_ watcher: Watcher) {
         // Further changes of its keys in the same script or transaction must not visit it again.
         unlink(watcher)
@@ -121,7 +120,7 @@ final class WatchTable {
         check(intact == byKey.values.reduce(0) { $0 + $1.count }, "the index has the watched keys, and no others")
     }
 
-    /// Those that broke since the last call, in the order of the clients.
+    /// The watchers broken since the last call, sorted by client.
     func takeBroken() -> [Watcher] {
         if broken.isEmpty { return [] }
         let taken = broken.filter { watchers[$0.client] === $0 }.sorted { $0.client < $1.client }

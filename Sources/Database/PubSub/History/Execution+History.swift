@@ -1,23 +1,24 @@
 import Base
 
-/// The latest messages of each channel, for subscribers that come back.
+/// The message history: the latest messages of each channel, for subscribers that resume after a reconnect.
 ///
-/// They are system records (`HistoryRecords`), under their sequence numbers (`changes` at their PUBLISH, which only grows):
+/// Each message is a system key (`HistoryRecords`) named by its sequence number, which is the value of the `changes` counter at
+/// its PUBLISH:
 ///
 ///     UInt8 form | UInt8 kind | Int64 milliseconds | UInt64 offset | UInt64 previous | UInt32 bytes of the name | name | message
 ///
-/// Offsets are dense in each channel. `previous` is the sequence number of the message before, so that whoever comes back finds out whether one that it has
-/// not got is gone. The record with the number 0 says up to where channels are forgotten.
+/// Offsets are consecutive within a channel. `previous` is the sequence number of the channel's previous message; it shows
+/// whether a message that a resuming subscriber missed was trimmed. Key 0 holds `MessageHistory.forgottenThrough`.
 extension Execution {
     enum KeptForm: UInt8 {
         case message = 1
-        /// The message itself was longer than all that is kept of a channel.
+        /// A placeholder for a message that exceeded the channel's byte limit.
         case tooLong = 2
-        /// The last message of a channel, which is gone.
+        /// A placeholder for the last message of a channel whose messages are all trimmed.
         case resting = 3
     }
 
-    /// What a record says.
+    /// A decoded history message.
     struct KeptMessage {
         var form: KeptForm
         var kind: TopicKind
@@ -45,25 +46,26 @@ extension Execution {
         }
     }
 
-    /// Bytes of a record before the name.
+    /// The size of the fixed fields before the name.
     private static let keptHeadBytes = 30
 
-    /// The message with a sequence number that the history names.
+    /// Reads a message that the history index refers to.
     func keptMessage(_ sequence: UInt64) -> KeptMessage? {
         let message = record(.history, sequenceKey(sequence)).flatMap(KeptMessage.init)
         check(message != nil, "a kept message has its record")
         return message
     }
 
-    /// Messages that were published before are too old.
+    /// Messages published before this time are too old to keep.
     var historyStart: Int64 { nowMilliseconds - Int64(historyLimits.seconds) * 1000 }
 
-    /// Keeps a message.
+    /// Adds a message to the history.
     func keep(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
         if name.count > Execution.topicBytesMax { return }
         let channel = history.channel(kind, name)
         let (isNew, rested, last) = (channel.lastSequence == 0, channel.rests, channel.lastSequence)
-        // No offset is larger than its message's sequence number. So whatever offsets a forgotten channel of this name had, these are larger.
+        // An offset never exceeds its message's sequence number. So this is above every offset of a forgotten channel with the
+        // same name.
         let offset = (isNew ? history.forgottenThrough : channel.lastOffset) + 1
         let isLong = name.count + message.count > historyLimits.bytes
         let bytes = setMessage(
@@ -75,7 +77,7 @@ extension Execution {
         makeRoom()
     }
 
-    /// Writes the record of a message that is published now; returns its size.
+    /// Stores a newly published message; returns its stored size.
     private func setMessage(
         _ form: KeptForm, _ channel: KeptChannel, offset: UInt64, previous: UInt64, _ message: ByteView
     ) -> Int {
@@ -94,7 +96,7 @@ extension Execution {
         return record.count
     }
 
-    /// Removes the oldest messages of a channel that has more than the limits allow; the newest stays.
+    /// Trims the oldest messages of a channel that exceeds its limits. The newest message stays.
     private func makeRoom(in channel: KeptChannel) {
         for _ in 0..<HistoryLimits.removedPerMessage {
             if channel.messages.count <= 1 { return }
@@ -111,7 +113,7 @@ extension Execution {
         removeRecord(.history, sequenceKey(sequence))
     }
 
-    /// Removes what is too old, and the oldest of all where the channels have more than the limits allow.
+    /// Trims messages that are too old, and the oldest messages overall while the history exceeds its total size limit.
     private func makeRoom() {
         let start = historyStart
         for _ in 0..<HistoryLimits.removedPerMessage {
@@ -122,7 +124,7 @@ extension Execution {
         forgetResting()
     }
 
-    /// Removes the last message of a channel, and notes where it was.
+    /// Replaces a channel's last message with a placeholder that keeps its offset.
     private func layToRest(_ channel: KeptChannel) {
         let sequence = channel.lastSequence
         let record = systemKeys.emptyBuffer(for: .history)
@@ -136,7 +138,7 @@ extension Execution {
         history.rest(channel)
     }
 
-    /// Forgets the places of the channels that rest longest, where they are too many.
+    /// Forgets the oldest empty ("resting") channels while they exceed their limits.
     private func forgetResting() {
         let before = history.forgottenThrough
         for _ in 0...HistoryLimits.removedPerMessage {
@@ -153,7 +155,7 @@ extension Execution {
         setRecord(.history, sequenceKey(0), value.view)
     }
 
-    /// Goes by other limits for the messages that are kept.
+    /// Changes the history limits.
     package func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
         if historyLimits.resumesByName && !limits.resumesByName { namedSubscribers.forgetDepartures(self) }
@@ -161,7 +163,7 @@ extension Execution {
         if isSwitched { forgetHistory() }
     }
 
-    /// Forgets all messages, and what was published before now: nothing is kept any more, or only from now on.
+    /// Clears the history and marks all earlier messages as lost. Called when the history is turned on or off.
     private func forgetHistory() {
         var sequences: [UInt64] = []
         forEachRecord(.history) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian) }

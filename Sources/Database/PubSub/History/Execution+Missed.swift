@@ -1,31 +1,31 @@
 import Base
 import RESP
 
-/// What a subscriber has not got of a channel or pattern: the messages of some sequence numbers.
+/// The range of sequence numbers that a subscriber missed on a channel or pattern.
 package struct MissedMessages {
     var kind: TopicKind
     var topic: [UInt8]
-    /// It has got those up to here.
+    /// The subscriber has the messages up to and including this one.
     var after: UInt64
-    /// And those behind this one.
+    /// The end of the range, inclusive. The subscriber gets later messages anyway.
     var through = UInt64.max
-    /// Whether it is told that some are not kept any more.
+    /// Whether to send a gap message if part of the range was trimmed.
     var tellsGap = true
 }
 
 extension Execution {
-    /// Where subscribers are told that messages are missing: of which channel, and the offset of the next one.
+    /// The channel of gap messages. Each names a channel that lost messages and the offset of its next message.
     static let gapChannel: StaticString = "__kv__:gap"
 
     private struct FoundMessage {
         var sequence: UInt64
-        /// Of `missed`.
+        /// An index into `missed`.
         var index: Int
         var bytes: Int
     }
 
-    /// Sends a client what it has missed, in the order in which it was published, and before that where messages are gone. Nothing on nodes that
-    /// don't have the client.
+    /// Sends a client the gap messages, if any, and then its missed messages in publication order. Only the client's node sends
+    /// anything.
     package func send(_ missed: [MissedMessages], to client: ClientReference) {
         if missed.isEmpty { return }
         deliveries.note(awaitedBy: client.owner)
@@ -77,7 +77,7 @@ extension Execution {
         deliveries.send(to: client) { $0.message("message", ByteView(Execution.gapChannel), text.view) }
     }
 
-    /// Finds the messages that are still kept; true where others are not.
+    /// Collects the missed messages that are still in the history. Returns true if others were trimmed.
     private func collect(_ missed: MissedMessages, _ index: Int, _ found: inout [FoundMessage]) -> Bool {
         let channels = missed.topic.withView { topic in
             missed.kind == .pattern
@@ -103,8 +103,8 @@ extension Execution {
 
     // MARK: offsets
 
-    /// Where a subscriber goes on that says which message it wants next, and the offset of the first one that it gets. Nil where there is none of
-    /// this offset yet.
+    /// For a subscriber that asks to resume at `offset`: the messages to replay, and the offset of the first message it will get.
+    /// Nil if `offset` is beyond the channel's next offset.
     package func missed(of name: ByteView, from offset: UInt64) -> (missed: MissedMessages?, next: UInt64)? {
         guard let channel = history.find(.channel, name) else {
             let next = nextOffset(.channel, name)
@@ -125,10 +125,10 @@ extension Execution {
 }
 
 extension StateMachine {
-    /// Whether messages are kept for subscribers that come back.
+    /// Whether the message history is enabled.
     package var keepsMessages: Bool { !execution.historyLimits.isOff }
 
-    /// Has a client sent what was published after a number of `changes`, of all that it listens to.
+    /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions.
     package func sendMissed(to client: ClientReference, after changes: UInt64) {
         var missed: [MissedMessages] = []
         for kind in TopicKind.allCases {
@@ -139,6 +139,6 @@ extension StateMachine {
         execution.send(missed, to: client)
     }
 
-    /// Whether a node's clients listen to anything.
+    /// Whether any client of a node has a subscription.
     package func hasListeners(_ node: NodeID) -> Bool { execution.subscriptions.hasAny(of: node) }
 }

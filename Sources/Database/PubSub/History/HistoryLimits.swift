@@ -1,7 +1,7 @@
-/// How much of each channel is kept for subscribers that come back: parameters of the cluster. Where one is 0, nothing is.
+/// Replicated limits on each channel's message history. Setting any of them to 0 disables the history.
 package struct HistoryLimits: Equatable {
     var messages = 1000
-    /// Of the messages of one channel, with their names.
+    /// The maximum size of one channel's messages, including the channel name.
     var bytes = 1 << 20
     var seconds = 300
     /// `pubsub-resume-by-name`.
@@ -19,23 +19,23 @@ package struct HistoryLimits: Equatable {
         return values.history.resumesByName ? 1 : 0
     }
 
-    /// Bytes of all channels.
+    /// The maximum size of the history across all channels.
     static let allBytesMax = 64 << 20
-    /// Channels of which only the last offset is known.
+    /// The maximum number of empty channels whose last offset is remembered.
     static let restingMax = 65_536
-    /// Bytes of their names.
+    /// The maximum total size of their names.
     static let restingBytesMax = 16 << 20
-    /// What a message takes besides its bytes.
+    /// The bytes charged for each message in addition to its stored size.
     static let messageOverhead = 96
-    /// Messages that one PUBLISH makes room for at most.
+    /// The maximum number of messages trimmed in one pass of a PUBLISH.
     static let removedPerMessage = 32
-    /// Bytes that a subscriber is given when it comes back; the oldest beyond that count as missed.
+    /// The maximum bytes replayed to a resuming subscriber. Older messages are reported as a gap.
     static let returnBytesMax = 8 << 20
 
-    /// Who left is remembered for so long, or as long as messages are kept.
+    /// A departure is kept for this long, or for `seconds` if that is longer.
     static let departureSeconds = 3600
-    /// Subscribers that left and are remembered.
+    /// The maximum number of stored departures.
     static let departuresMax = 65_536
-    /// Bytes of a client's name with which it can come back.
+    /// The maximum length of a client name that can resume.
     static let nameBytesMax = 256
 }

@@ -1,6 +1,6 @@
 import Base
 
-/// The latest messages of channels (`Execution.keep`).
+/// The system keys of the message history (`Execution.keep`).
 struct HistoryRecords: SystemTable {
     static let kind = SystemRecordKind.history
 
@@ -19,7 +19,7 @@ struct HistoryRecords: SystemTable {
 
     var fits: Bool {
         channels.values.allSatisfy { places in
-            // What was kept last has the highest number, offsets are dense, and a channel that rests has nothing else.
+            // Offsets must be consecutive in sequence order, and a `resting` placeholder must be its channel's only message.
             let places = places.ordered { $0.sequence < $1.sequence }
             if places.contains(where: \.rests) { return places.count == 1 }
             return places.indices.allSatisfy { $0 == 0 || places[$0].offset == places[$0 - 1].offset + 1 }
@@ -53,7 +53,7 @@ struct HistoryRecords: SystemTable {
     }
 }
 
-/// The names of clients that listen and can come back.
+/// The system keys that hold the names of subscribers that can resume.
 struct ListenerNameRecords: SystemTable {
     static let kind = SystemRecordKind.listenerName
 
@@ -64,7 +64,7 @@ struct ListenerNameRecords: SystemTable {
     static func index(_ execution: Execution) { execution.namedSubscribers.loadNames(execution) }
 }
 
-/// Where those who can come back have been.
+/// The system keys that hold the positions of departed subscribers.
 struct DepartureRecords: SystemTable {
     static let kind = SystemRecordKind.departure
     static let deadlines = SystemTables.Deadlines.all
@@ -82,7 +82,7 @@ struct DepartureRecords: SystemTable {
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) { execution.namedSubscribers.departureExpired() }
 }
 
-/// What nodes' runs with such clients have got, under the nodes' numbers.
+/// The system keys that hold the delivery progress of nodes with named subscribers, keyed by node id.
 struct ListeningRunRecords: SystemTable {
     static let kind = SystemRecordKind.listeningRun
 

@@ -1,6 +1,6 @@
 import Base
 
-/// The names that clients who listen have given themselves: the index of the system records of kind `listenerName`.
+/// The names of subscribers: the in-memory index of the system keys of kind `listenerName`.
 struct ListenerNames {
     private var names: [ClientReference: [UInt8]] = [:]
     /// For each name in use, a number that stands for it on this node, and how many clients have it.
@@ -25,20 +25,21 @@ struct ListenerNames {
         uses[name] = use.count > 1 ? (use.number, use.count - 1) : nil
     }
 
-    /// The clients of a node's runs before one, ascending.
+    /// The clients of a node's incarnations before `incarnation`, ascending.
     func clients(of owner: NodeID, before incarnation: Incarnation) -> [ClientReference] {
         names.keys.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
     }
 }
 
-/// A node's run with named clients.
+/// The delivery progress of a node incarnation that has named subscribers.
 struct ListeningRun {
     var incarnation: Incarnation
-    /// Messages up to here have certainly reached them. The node says so again and again, as nobody can ask it when it has ended.
+    /// Its subscribers have received all messages up to here. The node reports this periodically, because it can't be asked after
+    /// a crash.
     var sequence: UInt64
-    /// When another node lost sight of it, in milliseconds since 1970; 0 if none did.
+    /// When a peer lost contact with the node, in milliseconds since 1970; 0 if none did.
     var unheardSince: Int64 = 0
 
-    /// That says something for so long, and afterwards only while the node counts as absent.
+    /// How long `unheardSince` applies. After that it applies only while the node is marked absent.
     static let unheardMilliseconds: Int64 = 10_000
 }

@@ -1,17 +1,17 @@
 import Base
 
-/// A channel of which messages are kept, or at least the offset of the last one.
+/// A channel in the history: its retained messages, or at least its last offset.
 final class KeptChannel {
     let kind: TopicKind
     let name: [UInt8]
     let hash: UInt64
-    /// Another one whose name has the same hash.
+    /// The next channel with the same hash.
     var next: KeptChannel?
-    /// The sequence numbers of its messages, oldest first. Empty: it *rests*, and its record says only where it was.
+    /// The sequence numbers of its messages, oldest first. If empty, the channel is *resting*: only its last offset is stored.
     var messages = RingBuffer<UInt64>()
-    /// Of its messages' records.
+    /// The stored size of its messages.
     var byteCount = 0
-    /// Of the last message.
+    /// The sequence number and offset of its last message.
     var lastSequence: UInt64 = 0
     var lastOffset: UInt64 = 0
 
@@ -24,10 +24,9 @@ final class KeptChannel {
     var rests: Bool { messages.isEmpty }
 }
 
-/// Where the kept messages are: the index of the system records of kind `history`.
+/// The in-memory index of the system keys of kind `history`.
 ///
-/// Nothing that is decided here hangs on the order of its dictionary, or on what is left in its lines of messages that are gone: both differ from node
-/// to node.
+/// No result may depend on dictionary order or on stale elements in `order` and `resting`, because both differ between nodes.
 struct MessageHistory {
     struct Place {
         var sequence: UInt64
@@ -37,17 +36,18 @@ struct MessageHistory {
 
     private let seed: UInt64
     private var channels: [UInt64: KeptChannel] = [:]
-    /// All messages in the order in which they were published, among them some that are gone.
+    /// All messages in publication order. May include trimmed messages.
     private var order = RingBuffer<Place>()
-    /// Channels that rest, in the order of their last messages, among them some that do no more. All are older than what `order` has.
+    /// Resting channels, ordered by their last message. May include channels that are active again. All are older than the
+    /// messages in `order`.
     private var resting = RingBuffer<(sequence: UInt64, channel: KeptChannel)>()
     private(set) var messageCount = 0
     private(set) var restingCount = 0
-    /// Of their names.
+    /// The total size of the resting channels' names.
     private(set) var restingBytes = 0
-    /// Of all messages' records, with what they take besides.
+    /// The stored size of all messages, plus `HistoryLimits.messageOverhead` for each.
     private(set) var byteCount = 0
-    /// The last message of the channels that are not known any more.
+    /// The highest sequence number of any forgotten channel.
     var forgottenThrough: UInt64 = 0
 
     init(seed: UInt64) { self.seed = seed }
@@ -67,7 +67,7 @@ struct MessageHistory {
         return nil
     }
 
-    /// The channel of this name, which may be new: then it has no offset yet.
+    /// Finds or creates a channel. A new channel has no offset yet.
     mutating func channel(_ kind: TopicKind, _ name: ByteView) -> KeptChannel {
         let hash = hash(kind, name)
         if let known = find(kind, name, hash) { return known }
@@ -77,7 +77,7 @@ struct MessageHistory {
         return made
     }
 
-    /// All channels of PUBLISH that a pattern matches, in order of the names.
+    /// The non-shard channels that match a pattern, sorted by name.
     func channels(matching pattern: ByteView) -> [KeptChannel] {
         var found: [KeptChannel] = []
         for first in channels.values {
@@ -106,7 +106,7 @@ struct MessageHistory {
         if order.count > 2 * messageCount + 1024 { dropGone() }
     }
 
-    /// Notes that the oldest message of a channel is gone.
+    /// Notes that a channel's oldest message was trimmed.
     mutating func removeFirst(of channel: KeptChannel, bytes: Int) {
         check(channel.messages.popFirst() != nil, "only a message that is kept goes")
         channel.byteCount -= bytes
@@ -115,7 +115,7 @@ struct MessageHistory {
         check(channel.byteCount >= 0 && byteCount >= 0, "what goes was counted")
     }
 
-    /// Notes that nothing is left of a channel but where it was.
+    /// Notes that a channel has no messages left, only its last offset.
     mutating func rest(_ channel: KeptChannel) {
         check(channel.rests, "a channel that rests has no messages")
         resting.append((channel.lastSequence, channel))
@@ -143,7 +143,7 @@ struct MessageHistory {
         return place.sequence >= first
     }
 
-    /// The oldest message of all.
+    /// The oldest message of any channel.
     mutating func oldest() -> Place? {
         while let place = order.first {
             if isKept(place) { return place }
@@ -152,7 +152,7 @@ struct MessageHistory {
         return nil
     }
 
-    /// Forgets the channel that rests longest.
+    /// Forgets the resting channel with the oldest last message.
     mutating func forgetOldestResting() -> KeptChannel? {
         while let place = resting.popFirst() {
             if !isResting(place) { continue }
@@ -182,7 +182,8 @@ struct MessageHistory {
         order = left
     }
 
-    /// A sequence number behind which all messages are that were published within some time before the last one: the same on every node.
+    /// A sequence number that precedes all messages published within `milliseconds` of the last one. It is the same on every
+    /// node.
     func sequence(before milliseconds: Int64, or none: UInt64) -> UInt64 {
         guard let last = order.last else { return none }
         let start = last.time - milliseconds

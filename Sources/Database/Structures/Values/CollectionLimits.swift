@@ -1,5 +1,5 @@
-/// When a collection leaves its small form: the configuration parameters of the same names. They decide what OBJECT ENCODING
-/// answers, so they are part of the replicated state.
+/// The limits at which collections leave their compact encodings, named as in Redis's configuration. They decide what OBJECT
+/// ENCODING answers, so they are part of the replicated state.
 package struct CollectionLimits: Equatable, Sendable {
     /// `hash-max-listpack-entries`.
     package var hashEntries = 512
@@ -24,7 +24,7 @@ package struct CollectionLimits: Equatable, Sendable {
     /// `stream-node-max-entries`; 0 for no limit.
     package var streamNodeEntries = 100
 
-    /// The largest node of several entries: no single copy of one is long.
+    /// The maximum size of a node with several entries, so that copying one never takes long.
     static let streamNodeBytesMax = 1 << 20
 
     /// Redis's defaults.

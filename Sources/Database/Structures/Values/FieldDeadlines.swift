@@ -1,20 +1,20 @@
 import Base
 
-/// When single fields of a hash expire. Whoever looks at the hash first says what time it is (`shownTime`); fields whose deadline
-/// has come by then are as good as gone, until the end of an entry removes them.
+/// The TTLs of a hash's fields. A reader first sets the current time (`shownTime`). Fields that have expired by then are hidden
+/// until the end of a log entry removes them.
 @usableFromInline package final class FieldDeadlines {
-    /// Fields in the order of their deadlines, which stand where a sorted set has scores: milliseconds since 1970, exact in a double.
+    /// The fields, with their expiry times as scores: milliseconds since 1970, which a double holds exactly.
     @usableFromInline let order: SortedSetValue
     /// The seed of the hashes.
     @usableFromInline let seed: UInt64
-    /// The soonest deadline; the largest number where there is none.
+    /// The earliest expiry time; `Int64.max` if there is none.
     @usableFromInline private(set) var soonest = Int64.max
-    /// The log's time by which fields are shown.
+    /// The log time that decides which fields are visible.
     @usableFromInline private(set) var shownTime = Int64.min
-    /// The stored ranks of the fields that are shown, where they were asked for.
+    /// A cache of the stored ranks of the visible fields.
     private var shownRanks: [Int]?
 
-    /// The latest deadline of a field, in milliseconds since 1970: the year 4199, as in Redis 7.4.
+    /// The latest allowed expiry time, in milliseconds since 1970: the year 4199, as in Redis 7.4.
     package static let deadlineMax: Int64 = 0x3FFF_FFFF_FFFF
     private static let limits = CollectionLimits()
 
@@ -33,10 +33,10 @@ import Base
     /// An independent copy.
     func copy() -> FieldDeadlines { FieldDeadlines(copying: self) }
 
-    /// Whether a copy has all its pages in common with what it was made of.
+    /// Whether a copy still shares all its pages with the original.
     func sharesContent(with other: FieldDeadlines) -> Bool { order.sharesContent(with: other.order) }
 
-    /// Fields with a deadline.
+    /// The number of fields with a TTL.
     var count: Int { order.count }
 
     /// Whether they are few enough for the small form.
@@ -47,28 +47,28 @@ import Base
 
     func discard(budget: inout Int) -> Bool { order.discard(budget: &budget) }
 
-    // MARK: asking
+    // MARK: queries
 
     /// When a field expires; nil where it does not.
     @inlinable func deadline(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
 
-    /// Says what time it is.
+    /// Sets the current time.
     func show(at time: Int64) {
         if time == shownTime { return }
         shownTime = time
         shownRanks = nil
     }
 
-    /// Whether any field's deadline has come.
+    /// Whether any field has expired.
     @inlinable @inline(__always) var hidesFields: Bool { soonest <= shownTime }
 
-    /// Whether a field's deadline has come.
+    /// Whether a field has expired.
     @inlinable func isExpired(_ field: ByteView) -> Bool { deadline(of: field).map { $0 <= shownTime } ?? false }
 
-    /// Fields whose deadline has come.
+    /// The number of expired fields.
     var expiredCount: Int { hidesFields ? order.count(below: Double(shownTime), orEqual: true) : 0 }
 
-    /// The stored rank of the field that is shown at `rank`.
+    /// The stored rank of the visible field at `rank`.
     func storedRank(_ rank: Int, in hash: HashValue) -> Int {
         if let shownRanks { return shownRanks[rank] }
         var ranks: [Int] = []
@@ -93,7 +93,7 @@ import Base
         changed()
     }
 
-    /// Drops a field's deadline; false where it had none.
+    /// Removes a field's TTL; false if it had none.
     @discardableResult
     func remove(_ field: ByteView) -> Bool {
         let removed = order.remove(field, seed: seed)
@@ -106,10 +106,10 @@ import Base
         forgetRanks()
     }
 
-    /// The hash's fields have changed.
+    /// Invalidates the rank cache after the hash's fields changed.
     func forgetRanks() { shownRanks = nil }
 
-    /// Stops the process where the deadlines are not what they must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants(of hash: HashValue) {
         order._checkInvariants(seed: seed)
         check(order.count > 0 && order.count <= hash.storedCount, "only fields that are there have deadlines")

@@ -1,18 +1,18 @@
 import Base
 
-// Deadlines of single fields (HEXPIRE and its like).
+// Field TTLs (HEXPIRE and related commands).
 extension HashValue {
-    /// The deadlines, where they hide any field now.
+    /// The field TTLs if any field has expired; otherwise nil.
     @inlinable @inline(__always)
     var hiding: FieldDeadlines? {
         guard let deadlines, deadlines.hidesFields else { return nil }
         return deadlines
     }
 
-    /// The soonest deadline of all fields, in milliseconds since 1970; nil where none has one.
+    /// The earliest expiry time of any field, in milliseconds since 1970; nil if no field has a TTL.
     var soonestFieldDeadline: Int64? { deadlines?.soonest }
 
-    /// Says what time it is: from now on fields whose deadline has come are not shown.
+    /// Sets the current time. Fields that have expired by then are hidden.
     func show(at time: Int64) { deadlines?.show(at: time) }
 
     /// Whether a field is kept, expired or not.
@@ -24,10 +24,10 @@ extension HashValue {
         return ByteStringTable(root: page, seed: seed).contains(field)
     }
 
-    /// When a field that is there expires; nil where it does not.
+    /// The expiry time of an existing field; nil if it has none.
     package func deadline(ofField field: ByteView) -> Int64? { deadlines?.deadline(of: field) }
 
-    /// Gives a field that is there a deadline, in milliseconds since 1970.
+    /// Sets the expiry time of an existing field, in milliseconds since 1970.
     package func setDeadline(_ deadline: Int64, ofField field: ByteView, seed: UInt64, now: Int64) {
         let deadlines = self.deadlines ?? FieldDeadlines(seed: seed)
         deadlines.show(at: now)
@@ -35,14 +35,14 @@ extension HashValue {
         self.deadlines = deadlines
     }
 
-    /// Drops a field's deadline; false where it had none.
+    /// Removes a field's TTL; false if it had none.
     package func dropDeadline(ofField field: ByteView) -> Bool {
         guard let deadlines, deadlines.remove(field) else { return false }
         if deadlines.count == 0 { self.deadlines = nil }
         return true
     }
 
-    /// Does what a new value means for a field's deadline; whether the field was expired, and so is a new one.
+    /// Updates a field's TTL before its value is overwritten. Returns true if the field had expired, and so counts as new.
     @inline(never)
     func overwritten(_ field: ByteView, keepsDeadline: Bool) -> Bool {
         guard let deadlines else { return false }
@@ -52,7 +52,7 @@ extension HashValue {
         return isExpired
     }
 
-    /// Whether a field is shown, and so is to be removed by who asks for it; its deadline is dropped then.
+    /// Prepares to remove a field: returns false if it has expired, otherwise drops its TTL.
     @inline(never)
     func mayRemove(_ field: ByteView) -> Bool {
         guard let deadlines else { return true }
@@ -62,7 +62,7 @@ extension HashValue {
         return true
     }
 
-    /// Removes fields whose deadline has come, the soonest first, at most `limit`; how many.
+    /// Removes up to `limit` expired fields, earliest first; returns how many.
     func removeExpiredFields(limit: Int, seed: UInt64) -> Int {
         var removed = 0
         while removed < limit, let deadlines = hiding, let field = deadlines.first {

@@ -1,13 +1,13 @@
 import Base
 
-/// A hash: fields with values. Small: a packed list of fields and values in the order in which they came ("listpack"). Large: a
-/// table in the order of the fields' hashes ("hashtable").
+/// A hash: fields with values. Small: a packed list of fields and values in insertion order ("listpack"). Large: a table in the
+/// order of the fields' hashes ("hashtable").
 @usableFromInline package final class HashValue: CollectionValue {
     /// A packed list, or the root of a table. Owned.
     @usableFromInline private(set) var page: Page
     /// Bytes of fields and values with their slots, in a table.
     private var tableBytes = 0
-    /// The deadlines of single fields; nil where none has one.
+    /// The field TTLs; nil if no field has one.
     @usableFromInline var deadlines: FieldDeadlines?
 
     /// An empty hash, to be filled at once.
@@ -24,13 +24,13 @@ import Base
         super.init()
     }
 
-    /// Around a page that it takes over.
+    /// Takes ownership of a page.
     init(page: Page) {
         self.page = page
         super.init()
     }
 
-    /// Around the root of a table that it takes over; `bytes` of all fields and values.
+    /// Takes ownership of a table's root. `bytes` is the size of all fields and values.
     init(table root: Page, bytes: Int) {
         page = root
         tableBytes = bytes
@@ -58,7 +58,7 @@ import Base
 
     @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
-    /// Fields that are kept, those that are expired but not yet removed included.
+    /// The number of stored fields, including expired ones that are not yet removed.
     @inline(__always) var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
     /// Number of fields.
@@ -144,7 +144,7 @@ import Base
         }
     }
 
-    /// As `forEachStored(_:)`, from field `rank` on, until `body` answers false.
+    /// As `forEachStored(_:)`, from field `rank` on, until `body` returns false.
     @inlinable func forEachStored(from rank: Int, _ body: (_ field: PackedElement, _ value: PackedElement) -> Bool) {
         if isPacked {
             let list = PackedList(page: page)
@@ -196,19 +196,19 @@ import Base
 
     // MARK: Changing
 
-    /// Whether a field or value of so many bytes can stand in a packed hash.
+    /// Whether a field or value of this size fits in a packed hash.
     @inline(__always)
     private func fits(_ bytes: Int, _ limits: CollectionLimits) -> Bool {
         bytes <= limits.hashValueBytes && PackedList(page: page).byteCount + bytes <= PackedList.bytesMax
     }
 
-    /// Leaves the small form where one of the arguments to come is too long for it.
+    /// Converts to a table if an upcoming argument is too long for the packed form.
     package func prepare(forBytes bytes: Int, seed: UInt64, limits: CollectionLimits) {
         if isPacked && !fits(bytes, limits) { convert(seed: seed) }
     }
 
-    /// Sets a field; true when it is new. Neither view may lie in this hash. Its deadline goes with the value before, but where
-    /// `keepsDeadline` (counting up is no new value).
+    /// Sets a field; returns true if it is new. Neither argument may point into this hash. The field loses its TTL unless
+    /// `keepsDeadline` is set, as it is for increments.
     @inline(__always)
     package func set(
         _ field: ByteView, to value: ByteView, seed: UInt64, limits: CollectionLimits, keepsDeadline: Bool = false
@@ -297,7 +297,7 @@ import Base
         page = table.root
     }
 
-    /// Stops the process where the hash is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         if isPacked {
             PackedList(page: page)._checkInvariants()

@@ -23,13 +23,13 @@ import Base
         super.init()
     }
 
-    /// Around a page that it takes over.
+    /// Takes ownership of a page.
     init(page: Page) {
         self.page = page
         super.init()
     }
 
-    /// Around the root of a chunked list that it takes over; `bytes` of all entries.
+    /// Takes ownership of a chunked list's root. `bytes` is the size of all entries.
     init(chunked root: Page, bytes: Int) {
         page = root
         chunkedBytes = bytes
@@ -104,7 +104,7 @@ import Base
         return chunk.element(at: chunk.position(ofIndex: inside))
     }
 
-    /// Calls `body` with up to `limit` elements from `index` on, until it answers false.
+    /// Calls `body` with up to `limit` elements from `index` on, until it returns false.
     @inlinable @inline(__always)
     package func forEach(from index: Int = 0, limit: Int = .max, _ body: (PackedElement) -> Bool) {
         var index = index
@@ -122,7 +122,7 @@ import Base
         }
     }
 
-    /// Calls `body` with the elements from `index` backwards, until it answers false.
+    /// Calls `body` with the elements from `index` backwards, until it returns false.
     @inlinable package func forEachReversed(from index: Int, _ body: (PackedElement) -> Bool) {
         var index = index
         while index >= 0 {
@@ -136,7 +136,7 @@ import Base
         }
     }
 
-    // MARK: Changing (elements may not lie in this list)
+    // MARK: Changing (elements must not point into this list)
 
     /// Becomes chunked where `elements` more elements of `bytes` bytes in all are too much for one packed list.
     package func prepare(forElements elements: Int, bytes: Int, limits: CollectionLimits) {
@@ -155,7 +155,7 @@ import Base
             page = ChunkedList(chunk: list, limit: limit).root
             return
         }
-        // The limit was lowered since: the elements go over one by one.
+        // The limit was lowered after the list was built, so move the elements one by one.
         var chunked = ChunkedList(chunk: PackedList(room: 0), limit: limit)
         var position = list.first
         while position < list.end {
@@ -166,8 +166,7 @@ import Base
         page = chunked.root
     }
 
-    /// Becomes packed again where everything fits well into one packed list: half of the limit, so that it does not go to
-    /// and fro.
+    /// Converts back to a packed list if everything fits in half the limit. The margin prevents converting back and forth.
     package func shrink(limits: CollectionLimits) {
         if isPacked || page.level > 1 || count == 0 { return }
         let limit = ListChunkLimit(limits)
@@ -215,7 +214,7 @@ import Base
         }
     }
 
-    /// Puts another element in the place of element `index`.
+    /// Replaces element `index`.
     package func set(_ index: Int, to element: PackedElement, limits: CollectionLimits) {
         if isPacked {
             var list = PackedList(page: page)
@@ -253,7 +252,7 @@ import Base
         page = list.root
     }
 
-    /// Stops the process where the list is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants(limits: CollectionLimits = CollectionLimits()) {
         if isPacked { return PackedList(page: page)._checkInvariants() }
         ChunkedList(root: page, limit: ListChunkLimit(limits))._checkInvariants()

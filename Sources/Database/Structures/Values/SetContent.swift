@@ -1,13 +1,13 @@
 import Base
 
-/// What a set holds, to be read where it lies: an integer set, a packed list, or the root of a table. Nothing is opened and no reference
-/// counted for it: it is valid until the set's next change, and as long as somebody has the set.
+/// An unretained, read-only reference to a set's content: an integer set, a packed list, or a table's root. It is valid until the
+/// set is changed or freed.
 @usableFromInline package struct SetContent {
     @usableFromInline let page: Page
 
     @inlinable @inline(__always) init(page: Page) { self.page = page }
 
-    /// Of an entry that holds a set.
+    /// The content of a key that holds a set.
     @inline(__always)
     package init(of entry: StoredKey) {
         check(entry.holds(.set), "only a set has a set's page")
@@ -28,7 +28,7 @@ import Base
     /// Number of members.
     @inline(__always) package var count: Int { CountedTree.total(page) }
 
-    /// Whether both are the same set's, or share all that they hold.
+    /// Whether both share the same root page.
     @inline(__always) package func isSame(_ other: SetContent) -> Bool { page.isSame(other.page) }
 
     /// Whether a member is there.
@@ -52,7 +52,7 @@ import Base
         member.isInteger ? member.integer : PackedElement.canonicalInteger(member.bytes)
     }
 
-    /// Calls `body` with the members in the set's order, until it answers false.
+    /// Calls `body` with the members in the set's order, until it returns false.
     @inlinable @inline(__always)
     package func forEach(_ body: (PackedElement) -> Bool) {
         switch encoding {

@@ -1,7 +1,7 @@
 import Base
 
-/// A set. Small: sorted integers ("intset") where all members are integers, or a packed list in the order in which they came
-/// ("listpack"). Large: a table in the order of the members' hashes ("hashtable").
+/// A set. Small: sorted integers ("intset") where all members are integers, or a packed list in insertion order ("listpack").
+/// Large: a table in the order of the members' hashes ("hashtable").
 @usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
     @usableFromInline private(set) var page: Page
@@ -21,7 +21,7 @@ import Base
         super.init()
     }
 
-    /// An empty set in the form that suits a first member and how many are to come.
+    /// An empty set in the encoding that suits its first member and expected size.
     package convenience init(for member: ByteView, sizeHint: Int, limits: CollectionLimits) {
         if sizeHint <= limits.setIntegers && PackedElement.canonicalInteger(member) != nil {
             self.init(.intset)
@@ -37,13 +37,13 @@ import Base
         super.init()
     }
 
-    /// Around a page that it takes over.
+    /// Takes ownership of a page.
     init(page: Page) {
         self.page = page
         super.init()
     }
 
-    /// Around the root of a table that it takes over; `bytes` of all members.
+    /// Takes ownership of a table's root. `bytes` is the size of all members.
     init(table root: Page, bytes: Int) {
         page = root
         tableBytes = bytes
@@ -113,14 +113,14 @@ import Base
 
     // MARK: Reading
 
-    /// What the set holds, to be read until its next change, and while somebody has the set.
+    /// The content, for reading until the set is changed or freed.
     @inlinable @inline(__always) package var content: SetContent { SetContent(page: page) }
 
     /// Whether a member is there.
     @inline(__always)
     package func contains(_ member: PackedElement, seed: UInt64) -> Bool { content.contains(member, seed: seed) }
 
-    /// Calls `body` with the members in the set's order, until it answers false.
+    /// Calls `body` with the members in the set's order, until it returns false.
     @inlinable @inline(__always)
     package func forEach(_ body: (PackedElement) -> Bool) { content.forEach(body) }
 
@@ -171,9 +171,9 @@ import Base
         }
     }
 
-    // MARK: Changing (members may not lie in this set)
+    // MARK: Changing (members must not point into this set)
 
-    /// Becomes a table where `sizeHint` members are to come and that is too many for the small form.
+    /// Converts to a table if `sizeHint` members are too many for the current encoding.
     package func prepare(sizeHint: Int, seed: UInt64, limits: CollectionLimits) {
         switch encoding {
         case .intset where sizeHint > limits.setIntegers: convertToTable(seed: seed)
@@ -340,7 +340,7 @@ import Base
         KeyedLeaf.accountedBytes(member, inlineMax: KeyedLeaf.inlineBytesMax) + 10
     }
 
-    /// Stops the process where the set is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         switch encoding {
         case .intset: IntegerSet(page: page)._checkInvariants()

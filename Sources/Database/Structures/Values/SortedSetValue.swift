@@ -1,7 +1,7 @@
 import Base
 
-/// A sorted set. Small: a packed list of members and scores in order ("listpack"). Large: an `OrderedTable`, which answers to the
-/// name "skiplist" as it stands where Redis has one.
+/// A sorted set. Small: a packed list of members and scores in order ("listpack"). Large: an `OrderedTable`, which reports itself
+/// as "skiplist" because it replaces Redis's skip list.
 ///
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
 @usableFromInline package final class SortedSetValue: CollectionValue {
@@ -18,7 +18,7 @@ import Base
         super.init()
     }
 
-    /// An empty sorted set in the form that suits what is to come.
+    /// An empty sorted set in the encoding that suits the expected size and member length.
     package convenience init(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
         self.init()
         prepare(sizeHint: sizeHint, memberBytesMax: memberBytesMax, seed: seed, limits: limits)
@@ -33,13 +33,13 @@ import Base
         super.init()
     }
 
-    /// Around a page that it takes over.
+    /// Takes ownership of a page.
     init(page: Page) {
         self.page = page
         super.init()
     }
 
-    /// Around the trees of a table that it takes over; `bytes` of all members.
+    /// Takes ownership of a table's trees. `bytes` is the size of all members.
     init(table: OrderedTable, bytes: Int) {
         page = table.order.root
         indexPage = table.index.root
@@ -112,7 +112,7 @@ import Base
 
     // MARK: Scores in packed lists
 
-    /// How a score stands in a packed list: as an integer where it is one, else as the eight bytes of the double.
+    /// Encodes a score for a packed list: as an integer if it is one, otherwise as the eight bytes of the double.
     @inline(__always)
     static func withElement<Result>(of score: Double, _ body: (PackedElement) -> Result) -> Result {
         if score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
@@ -166,12 +166,12 @@ import Base
     package func count(below score: Double, orEqual: Bool) -> Int {
         if !isPacked {
             let key = OrderedTable.key(score)
-            // No score's key is the largest number, so there is always a next one.
+            // No score has the key `UInt64.max`, so `key + 1` can't overflow.
             return KeyedTree(root: page).countBelow(orEqual ? key + 1 : key)
         }
         let list = self.list
         guard let last = packedLastScore else { return 0 }
-        // What is above all of them need not be walked to.
+        // A score above all members needs no walk.
         if last < score || orEqual && last == score { return count }
         var position = list.first
         var rank = 0
@@ -191,7 +191,7 @@ import Base
         return list.count == 0 ? nil : SortedSetValue.score(list.element(at: list.position(before: list.end)))
     }
 
-    /// Calls `body` with the members whose scores are `low` or greater, and less than `high`, ascending, until it answers false.
+    /// Calls `body` with the members whose scores are `low` or greater, and less than `high`, ascending, until it returns false.
     @inline(__always)
     package func forEach(fromScore low: Double, below high: Double, _ body: (PackedElement, Double) -> Bool) {
         if !isPacked {
@@ -247,7 +247,7 @@ import Base
         return (PackedElement(raw: leaf.member(place)), OrderedTable.score(leaf.key(place)))
     }
 
-    /// Calls `body` with up to `limit` members from `rank` on, ascending, until it answers false.
+    /// Calls `body` with up to `limit` members from `rank` on, ascending, until it returns false.
     @inlinable @inline(__always)
     package func forEach(from rank: Int = 0, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
         if isPacked {
@@ -266,7 +266,7 @@ import Base
         }
     }
 
-    /// Calls `body` with up to `limit` members from `rank` on, descending, until it answers false.
+    /// Calls `body` with up to `limit` members from `rank` on, descending, until it returns false.
     @inlinable package func forEachReversed(from rank: Int, limit: Int = .max, _ body: (PackedElement, Double) -> Bool) {
         if rank < 0 { return }
         if isPacked {
@@ -301,9 +301,9 @@ import Base
         }
     }
 
-    // MARK: Changing (members may not lie in this value)
+    // MARK: Changing (members must not point into this value)
 
-    /// Becomes large where so many members, or such long ones, are to come.
+    /// Converts to a table if the expected number or length of members is too much for the packed form.
     package func prepare(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
         if !isPacked { return }
         if sizeHint > limits.sortedSetEntries || memberBytesMax > limits.sortedSetValueBytes { convert(seed: seed) }
@@ -343,7 +343,7 @@ import Base
     }
 
     private func insertPacked(_ member: ByteView, _ score: Double) {
-        // What comes in order goes to the end at once.
+        // Members that arrive in order are appended without a search.
         let isLast = packedLastScore.map { $0 < score } ?? true
         insertPacked(member, score, at: isLast ? list.end : packedPlace(member, score, from: list.first))
     }
@@ -379,11 +379,11 @@ import Base
             position < list.end && list.element(at: position).withBytes { $0.equals(member) }, "a member is where its score says")
         let next = list.remove(at: position, count: 2)
         page = list.page
-        // What was before it stays before it where the score grows.
+        // If the score increases, the search can start at the old position.
         insertPacked(member, score, at: packedPlace(member, score, from: score > old ? next : list.first))
     }
 
-    /// Removes a member; false when it was not there (or, in a large set, where it should have the lowest score of all, but has not).
+    /// Removes a member. Returns false if it does not exist or, in a table with `hasFirstScore`, if its score is not the lowest.
     package func remove(_ member: ByteView, seed: UInt64, hasFirstScore: Bool = false) -> Bool {
         if !isPacked {
             var table = self.table(seed: seed)
@@ -446,7 +446,7 @@ import Base
         return 20 + 9 + (inline ? 2 + 2 * member : 18 + allocatedBytes(Page.headerBytes + member))
     }
 
-    /// Stops the process where the sorted set is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants(seed: UInt64) {
         if !isPacked {
             table(seed: seed)._checkInvariants()

@@ -3,10 +3,10 @@ import RESP
 
 /// A stream: entries in the order of their IDs, and consumer groups that read them.
 ///
-/// What a state file or a dump needs is walked through in order with `forEachNode`, `forEachGroup` and the functions of
-/// `StreamGroup`, and put together again with `init(position:)`, `add(node:)` and `addGroup`.
+/// State files and dumps read a stream in order with `forEachNode`, `forEachGroup` and the functions of `StreamGroup`, and
+/// rebuild it with `init(position:)`, `add(node:)` and `addGroup`.
 @usableFromInline package final class StreamValue: CollectionValue {
-    /// What a stream knows of itself besides its entries.
+    /// A stream's metadata besides its entries.
     package struct Position: Equatable, Sendable {
         /// The first entry that is there; 0-0 where there is none.
         package var firstID = StreamID.zero
@@ -23,7 +23,8 @@ import RESP
     package private(set) var entries: StreamTree
     package private(set) var groups: StreamGroupTree
     package private(set) var position = Position()
-    /// The state machine's count of changes when the groups last changed aside of the content: for open records. Not replicated.
+    /// The change counter when the groups last changed, for open views. Group changes don't update the key's version. Not
+    /// replicated.
     var asideVersion: UInt64 = 0
 
     /// An empty stream.
@@ -33,7 +34,7 @@ import RESP
         super.init()
     }
 
-    /// A stream without entries and groups that knows its position, to be filled again.
+    /// An empty stream with the given position, for loading.
     package init(position: Position) {
         entries = StreamTree()
         groups = StreamGroupTree()
@@ -48,7 +49,7 @@ import RESP
         super.init()
     }
 
-    /// What is left of a group that was taken out of its stream: a value to be freed in steps.
+    /// Wraps a removed group in a value, so that it can be freed lazily.
     private init(remains group: StreamGroup) {
         entries = StreamTree()
         groups = StreamGroupTree(group)
@@ -87,7 +88,7 @@ import RESP
         return whole
     }
 
-    /// The beginning of the digest: where the stream is.
+    /// The first part of the digest, which covers the position.
     var positionDigest: Digest {
         var digest = Digest()
         for id in [position.firstID, position.lastID, position.maxDeletedID] {
@@ -105,7 +106,7 @@ import RESP
 
     // MARK: Entries
 
-    /// Appends an entry with an ID greater than the last one, of the fields and values that the arguments from `first` on are.
+    /// Appends an entry whose fields and values are the arguments from `first` on. `id` must be greater than the last ID.
     @inline(__always)
     package func append(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, limits: CollectionLimits) {
         check(id > position.lastID, "IDs grow")
@@ -130,7 +131,7 @@ import RESP
         return removed
     }
 
-    /// Says where the stream is (XSETID).
+    /// Sets the position (XSETID).
     package func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
         position.lastID = lastID
         if let entriesAdded { position.entriesAdded = entriesAdded }
@@ -161,12 +162,12 @@ import RESP
     /// Removes a group; returns a value to be freed, nil where there was no such group.
     package func removeGroup(_ name: ByteView) -> StreamValue? { groups.remove(name).map { StreamValue(remains: $0) } }
 
-    /// Whether XDEL removed `id` or an entry behind it, so that counting goes wrong from there.
+    /// Whether XDEL removed `id` or a later entry, which makes counting from there unreliable.
     func hasTombstone(from id: StreamID) -> Bool {
         count > 0 && position.maxDeletedID != .zero && id <= position.maxDeletedID
     }
 
-    /// Whether no entry was removed by XDEL from among those that are there, or behind them.
+    /// Whether XDEL has removed nothing at or after the first existing entry.
     private var isDense: Bool { position.maxDeletedID == .zero || position.maxDeletedID < position.firstID }
 
     /// How many entries were added up to `id`, where that can be known.
@@ -181,10 +182,10 @@ import RESP
         return id == position.firstID ? added &- Int64(count) &+ 1 : nil
     }
 
-    /// How many entries a group has read that is said to have read so many (-1: unknown): not more than there ever were.
+    /// Caps a group's claimed entries-read count (-1 for unknown) at the number of entries ever added.
     package func entriesRead(_ claimed: Int64) -> Int64 { min(claimed, Int64(clamping: position.entriesAdded)) }
 
-    /// Has no group claim to have read more entries than were ever added: other servers refuse such a stream.
+    /// Caps every group's entries-read count at `added`. Other servers reject a stream with a larger count.
     package func limitEntriesRead(_ added: Int64) {
         var names: [[UInt8]] = []
         forEachGroup { if $0.entriesRead > added { names.append($0.name.array) } }
@@ -197,20 +198,20 @@ import RESP
         }
     }
 
-    /// How many entries a group has still to read, where that can be known: as Redis reckons it from 7.2.7 on.
+    /// How many entries a group has yet to read, if that can be known. Computed as in Redis 7.2.7 and later.
     package func lag(of group: StreamGroup) -> Int64? {
         let added = Int64(bitPattern: position.entriesAdded)
         if added == 0 || count == 0 { return 0 }
-        // All that is there is still to come, whatever the group has counted.
+        // The group is before all existing entries, whatever its counter says.
         if group.lastID < position.firstID && isDense { return Int64(count) }
-        // Earlier releases let a client say that a group has read more than there ever was; such a count says nothing.
+        // Earlier releases let a client set a count above the entries ever added. Such a count is ignored.
         if group.entriesRead != -1, group.entriesRead <= added, !hasTombstone(from: group.lastID) {
             return added &- group.entriesRead
         }
         return entriesAdded(upTo: group.lastID).map { added &- $0 }
     }
 
-    /// Notes that a group was given the entry `id`, the next one behind its last.
+    /// Notes that a group has read `id`, the entry after its last one.
     package func advance(_ group: StreamGroup, to id: StreamID) {
         if group.entriesRead != -1 && group.lastID >= position.firstID && !hasTombstone(from: group.lastID) {
             group.entriesRead &+= 1
@@ -220,7 +221,7 @@ import RESP
         group.lastID = id
     }
 
-    // MARK: The whole, in order
+    // MARK: Serialization
 
     /// Calls `body` with every node of entries, in order.
     func forEachNode(_ body: (StreamNode) -> Void) { entries.forEachNode(body) }
@@ -234,7 +235,7 @@ import RESP
     /// Brings the position up to date after nodes were added.
     func findFirst() { position.firstID = entries.firstID ?? .zero }
 
-    /// Stops the process where the stream is not what it must be.
+    /// Crashes if an invariant is violated.
     func _checkInvariants() {
         entries._checkInvariants()
         groups._checkInvariants()
