@@ -1,6 +1,6 @@
 extension Array {
-    /// Removes all elements and keeps the memory. Unlike `removeAll(keepingCapacity:)` it costs nothing where there are none, as in most lists of
-    /// most turns.
+    /// Removes all elements and keeps the capacity. Unlike `removeAll(keepingCapacity:)`, it is free for an empty array, which is
+    /// the common case.
     @inlinable @inline(__always)
     package mutating func clear() { if !isEmpty { removeAll(keepingCapacity: true) } }
 }

@@ -1,4 +1,4 @@
-// Base: what every other module stands on.
+// Base: the foundation of every other module.
 //
 // Owns byte views and buffers, identifiers, the checksum (CRC32C), the seeded hash and the seeded random
 // generator, and `check`, the assertion that stays on in release builds.
@@ -10,11 +10,11 @@
 // Start with `ByteView` (unowned, bounds-checked bytes) and `ByteBuffer` (the growing buffer that everything is
 // parsed from and written to), then `Identifiers`.
 //
-// `@inlinable` is used here, and only here and for generic containers: without it a byte access from another
-// module costs a function call (measured at 3.5x for generic containers).
+// Most accessors here are `@inlinable`: without it a byte access from another module costs a function call (measured at 3.5x for
+// generic containers). Other modules, such as `RESP` and `Database`, use it on their hot paths too.
 
-/// Stops the process when `condition` is false. On in every build: an invariant that no longer holds is worse than
-/// a crash, because a crash is recovered from. (`precondition` under `-O` traps without its text.)
+/// Crashes if `condition` is false. It is enabled in every build, because a node recovers from a crash but not from a violated
+/// invariant. (`precondition` under `-O` traps without its text.)
 ///
 /// - Parameters:
 ///   - condition: what must hold.
@@ -24,8 +24,8 @@ package func check(_ condition: Bool, _ message: StaticString, file: StaticStrin
     if !condition { checkFailed(message, file: file, line: line) }
 }
 
-/// The same with a message that is put together. Literals take the other form: each inlined copy of this one has the
-/// optimizer work through the making of a `String`.
+/// The same with a computed message. Literals use the other overload, because each inlined copy of this one makes the optimizer
+/// process a `String` construction.
 @inlinable @inline(__always) @_disfavoredOverload
 package func check(
     _ condition: @autoclosure () -> Bool,

@@ -1,10 +1,10 @@
 extension ByteBuffer {
-    /// The end of the buffer, where is written.
+    /// An unretained handle for writing to this buffer.
     @inlinable @inline(__always)
     package var end: End { End(state: state) }
 
-    /// The end of a buffer without a reference to the buffer: who writes through one counts nothing. (Counting a reference costs
-    /// as much as writing a short reply, and a command would count several.) Valid as long as somebody else has the buffer.
+    /// An unretained handle for writing to a buffer, valid while something else keeps the buffer alive. It avoids reference
+    /// counting: one retain costs as much as writing a short reply, and a command would need several.
     @frozen @usableFromInline
     package struct End {
         @usableFromInline let state: UnsafeMutablePointer<State>
@@ -51,7 +51,7 @@ extension ByteBuffer {
             state.pointee.tail = state.pointee.head + count
         }
 
-        /// Appends the bytes of a view, which must not lie in this buffer.
+        /// Appends the bytes of a view, which must not point into this buffer.
         @inlinable
         package func append(_ view: ByteView) {
             if view.count == 0 { return }

@@ -1,13 +1,13 @@
-/// A growing buffer of raw bytes with a read end and a write end: input that arrives in pieces, output that leaves in
-/// pieces, frames and log records under construction.
+/// A growing buffer of raw bytes with a read end and a write end: used for network input and output, and for frames and WAL
+/// records under construction.
 ///
 /// Bytes are appended at the end and consumed from the front. Views into it are valid until the next append, reserve
 /// or consume. A class, so that a buffer has one owner and no hidden copies.
 @usableFromInline
 package final class ByteBuffer {
-    /// What changes. It stands behind a constant pointer because the compiler can't prove exclusive access to a class's stored
-    /// variables from another module, and then every append pays for a call into the runtime (measured: seven times the
-    /// cost of writing a small reply).
+    /// The mutable state. It is stored behind a constant pointer because the compiler can't prove exclusive access to a class's
+    /// properties from another module. Every append would then call the runtime (measured: seven times the cost of writing a
+    /// small reply).
     @frozen @usableFromInline
     struct State {
         @usableFromInline var storage: UnsafeMutableRawPointer
@@ -15,7 +15,7 @@ package final class ByteBuffer {
         @usableFromInline var capacity: Int
         /// Offset of the first byte not yet consumed.
         @usableFromInline var head = 0
-        /// Offset behind the last byte written.
+        /// The offset after the last byte written.
         @usableFromInline var tail = 0
         /// Bytes consumed so far.
         @usableFromInline var passed = 0
@@ -110,7 +110,7 @@ package final class ByteBuffer {
     @inlinable @inline(__always)
     package var isEmpty: Bool { tail == head }
 
-    /// Bytes consumed since the buffer was made: what is appended now has the place `passed + count` in all that goes through.
+    /// The bytes consumed since the buffer was created. The next appended byte has stream position `passed + count`.
     package var passed: Int { state.pointee.passed }
 
     /// The bytes that can be read.
@@ -126,14 +126,14 @@ package final class ByteBuffer {
         if head == tail { head = 0; tail = 0 }
     }
 
-    /// Cuts the buffer to its first `count` bytes: takes back what was appended last.
+    /// Truncates the buffer to its first `count` bytes.
     @inlinable
     package func truncate(to count: Int) {
         check(count >= 0 && count <= tail - head, "a buffer is only cut shorter")
         tail = head + count
     }
 
-    /// Drops everything. Gives memory above `keeping` bytes back.
+    /// Removes all bytes, and shrinks the capacity to at most `keeping`.
     package func removeAll(keeping: Int = 1 << 16) {
         head = 0
         tail = 0
@@ -161,7 +161,7 @@ package final class ByteBuffer {
     @inlinable @inline(__always)
     func grow(_ count: Int) { state.pointee.grow(count) }
 
-    /// Appends the bytes of a view, which must not lie in this buffer.
+    /// Appends the bytes of a view, which must not point into this buffer.
     @inlinable
     package func append(_ view: ByteView) {
         if view.count == 0 { return }

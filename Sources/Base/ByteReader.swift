@@ -1,5 +1,5 @@
-/// Reads integers and byte strings from a view, front to back, for decoders of trusted and untrusted bytes alike: what
-/// does not fit is nil, never a trap.
+/// Reads integers and byte strings from a view, front to back, for decoders of trusted and untrusted bytes alike: a read past the
+/// end returns nil and never traps.
 @frozen @usableFromInline
 package struct ByteReader {
     /// All the bytes.

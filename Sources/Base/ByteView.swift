@@ -102,8 +102,8 @@ package struct ByteView {
         return nil
     }
 
-    /// Index of the first `byte` that stands directly in front of the bytes of `rest`, which must not be empty; nil where there is none.
-    /// Costs a little for each 32 bytes, where few places end as `rest` does.
+    /// The index of the first `byte` that is directly followed by `rest`, which must not be empty; nil if there is none. It scans
+    /// 32 bytes per step, and is fast if few positions match the last byte of `rest`.
     package func firstIndex(of byte: UInt8, followedBy rest: ByteView) -> Int? {
         firstIndex(of: byte, followedBy: rest, wide: ByteView.hasAVX2)
     }

@@ -1,7 +1,8 @@
 import CIntrinsics
 
-/// The 64-bit checksum of Redis's files and payloads: the polynomial of D. T. Jones (0xAD93D23594C935A9), reflected, without initial
-/// and final inversion. By carry-less products where the processor has them, else eight bytes at a step by tables. Both give the same.
+/// The 64-bit checksum of Redis's files and payloads: the polynomial of D. T. Jones (0xAD93D23594C935A9), reflected, without
+/// initial and final inversion. It uses carry-less multiplication if the CPU has it, and slicing-by-8 tables otherwise. Both give
+/// the same result.
 package enum CRC64 {
     /// The polynomial with its bits in reverse order.
     private static let polynomial: UInt64 = 0x95AC_9329_AC4B_C9B5
@@ -20,7 +21,7 @@ package enum CRC64 {
         return checksumByTables(view.dropFirst(whole), continuing: folded)
     }
 
-    /// Bytes of a step by products.
+    /// The bytes per step of carry-less multiplication.
     private static let blockBytes = 64
 
     private static let hasProducts = coracle_has_crc64_fold()
@@ -32,7 +33,7 @@ package enum CRC64 {
             var index = 0
             while index <= view.count - 8 {
                 let word = view.start.loadUnaligned(fromByteOffset: index, as: UInt64.self).littleEndian ^ crc
-                // In pairs, so that no one waits for all before it.
+                // Combine in pairs, to shorten the dependency chain.
                 let first = table[0x700 + Int(word & 0xFF)] ^ table[0x600 + Int(word >> 8 & 0xFF)]
                 let second = table[0x500 + Int(word >> 16 & 0xFF)] ^ table[0x400 + Int(word >> 24 & 0xFF)]
                 let third = table[0x300 + Int(word >> 32 & 0xFF)] ^ table[0x200 + Int(word >> 40 & 0xFF)]

@@ -1,7 +1,7 @@
 import CIntrinsics
 
-/// CRC32C (Castagnoli), RFC 3720, appendix B.4: by the processor's instruction where it has one, else eight bytes at a step by
-/// tables. Both give the same.
+/// CRC32C (Castagnoli), RFC 3720, appendix B.4. It uses the CPU's instruction if there is one, and slicing-by-8 tables otherwise.
+/// Both give the same result.
 package enum CRC32C {
     /// See `checksumTables(_:)`; the polynomial with its bits in reverse order.
     @usableFromInline static let tables = checksumTables(UInt32(0x82F6_3B78))

@@ -1,4 +1,4 @@
-/// Eight tables of 256 for a reflected checksum, one behind the other: number `k * 256 + b` is the effect of byte `b` followed by `k` zero
+/// Eight consecutive tables of 256 for a reflected checksum: element `k * 256 + b` is the effect of byte `b` followed by `k` zero
 /// bytes (Kounavis and Berry, "A Systematic Approach to Building High Performance Software-Based CRC Generators", 2005).
 ///
 /// - Parameter polynomial: with its bits in reverse order.

@@ -60,7 +60,7 @@ package struct DurationHistogram: Sendable {
     /// The mean, zero when nothing was recorded.
     package var mean: Nanoseconds { Nanoseconds(count == 0 ? 0 : totalNanoseconds / count) }
 
-    /// Values below 16 have buckets of their own; above, the three bits behind the leading one choose the step.
+    /// Values below 16 have buckets of their own; above, the three bits after the leading one choose the step.
     private static func bucket(of value: UInt64) -> Int {
         if value < 2 * steps { return Int(value) }
         let exponent = UInt64(63 - value.leadingZeroBitCount)

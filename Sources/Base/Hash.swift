@@ -1,7 +1,7 @@
 /// A seeded 64-bit hash of bytes in the manner of wyhash (multiply 64 by 64, fold the halves).
 ///
-/// Both factors of every product depend on the seed: with a constant on one side, whoever knows it could choose words that make
-/// the product zero, and with it millions of keys with one hash, whatever the seed.
+/// Both factors of every product depend on the seed: with a constant on one side, an attacker could choose input that makes the
+/// product zero, and so create millions of keys with one hash, whatever the seed.
 ///
 /// Part of the replicated state: every node must compute the same value from the same seed, on every platform, for
 /// ever; the golden values in its test must not change. Good against accidental and, with a secret seed, against

@@ -38,7 +38,7 @@ package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible
     @inlinable package init(_ rawValue: UInt64) { self.rawValue = rawValue }
     @inlinable package static var zero: LogIndex { LogIndex(0) }
     @inlinable package var next: LogIndex { LogIndex(rawValue + 1) }
-    /// The index before; must not be asked of zero.
+    /// The previous index. The index must not be zero.
     @inlinable package var previous: LogIndex {
         check(rawValue > 0, "nothing comes before index 0")
         return LogIndex(rawValue - 1)
@@ -48,7 +48,8 @@ package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible
     @usableFromInline package var description: String { "\(rawValue)" }
 }
 
-/// One run of a node process, numbered by the clock at its start, or one above the last: `(NodeID, Incarnation)` never comes twice.
+/// One lifetime of a node's process, from start to exit. Its number comes from the clock at startup, or is one above the previous
+/// number, so `(NodeID, Incarnation)` never repeats.
 @frozen @usableFromInline
 package struct Incarnation: Hashable, Comparable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt64
@@ -81,7 +82,8 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Monotonic time in nanoseconds since some start; only differences mean anything. Comes in with events, never read.
+/// Monotonic time in nanoseconds since some start; only differences mean anything. Pure modules get it with events and never read
+/// a clock.
 @frozen @usableFromInline
 package struct Instant: Hashable, Comparable, Sendable {
     @usableFromInline package var nanoseconds: UInt64

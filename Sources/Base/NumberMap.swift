@@ -1,13 +1,13 @@
-/// Values by numbers that this process gives out (connections, links), in the shape of `Dictionary`.
+/// A dictionary keyed by ids that this process assigns (connections, links).
 ///
-/// Nobody else chooses the keys, so one multiplication stands for SipHash: a lookup takes a tenth of the instructions. The order of `values` follows from
-/// the insertions and removals alone.
+/// An attacker can't choose the keys, so one multiplication replaces SipHash, and a lookup takes a tenth of the instructions. The
+/// order of `values` depends only on the insertions and removals.
 @frozen @usableFromInline
 package struct NumberMap<Value> {
     /// All values, without gaps.
     @usableFromInline package var values: [Value] = []
     @usableFromInline var keys: [UInt64] = []
-    /// Places in `values`, or -1. Open addressing with linear probing, at most half full.
+    /// Indexes into `values`, or -1. Open addressing with linear probing, at most half full.
     @usableFromInline var slots = [Int32](repeating: -1, count: 16)
 
     /// An empty map.
@@ -30,13 +30,13 @@ package struct NumberMap<Value> {
         }
     }
 
-    /// Removes a key, and returns what it had.
+    /// Removes a key and returns its value.
     @inlinable @inline(never) @discardableResult
     package mutating func removeValue(forKey key: UInt64) -> Value? {
         var hole = slot(of: key)
         let place = Int(slots[hole])
         if place < 0 { return nil }
-        // Keys behind the hole move up unless that would put them in front of their home.
+        // Shift later keys back into the hole, unless that would move them before their home slot.
         let mask = slots.count - 1
         var next = (hole + 1) & mask
         while slots[next] >= 0 {
@@ -72,7 +72,7 @@ package struct NumberMap<Value> {
     @inlinable
     func home(of key: UInt64) -> Int { Int(truncatingIfNeeded: (key &* 0x9E37_79B9_7F4A_7C15) >> 32) & (slots.count &- 1) }
 
-    /// Where a key stands, or would.
+    /// The slot that holds a key, or where it would be inserted.
     @inlinable
     func slot(of key: UInt64) -> Int {
         var slot = home(of: key)

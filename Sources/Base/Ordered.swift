@@ -1,6 +1,6 @@
 extension Sequence {
-    /// As `sorted(by:)`, and as stable. That one is compiled anew wherever it is called, which was a tenth of the optimizer's work on `Node`:
-    /// use this one, except on hot paths.
+    /// A stable sort like `sorted(by:)`, but cheaper to compile. `sorted(by:)` is specialized at every call site, which took a
+    /// tenth of the optimizer's time for `Node`. Use this one except on hot paths.
     @inlinable
     package func ordered(by precedes: (Element, Element) -> Bool) -> [Element] {
         let all = Array(self)

@@ -19,7 +19,7 @@ package struct RandomGenerator: Sendable {
         return z ^ (z >> 31)
     }
 
-    /// A number in `0 ..< bound`, without bias worth naming (64-bit multiply-shift). `bound` must not be 0.
+    /// A number in `0 ..< bound`, with negligible bias (64-bit multiply-shift). `bound` must not be 0.
     @inlinable
     package mutating func next(below bound: UInt64) -> UInt64 {
         check(bound > 0, "a random choice has at least one outcome")

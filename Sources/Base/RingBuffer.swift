@@ -21,7 +21,7 @@ package struct RingBuffer<Element> {
     @inlinable
     func position(_ index: Int) -> Int { (head + index) & (slots.count - 1) }
 
-    /// The element `index` places behind the oldest.
+    /// The element at `index`, counted from the oldest.
     @inlinable
     package subscript(index: Int) -> Element {
         get {
@@ -35,7 +35,7 @@ package struct RingBuffer<Element> {
         }
     }
 
-    /// Adds behind the newest.
+    /// Adds an element at the back.
     @inlinable
     package mutating func append(_ element: Element) {
         if count == slots.count {
@@ -50,7 +50,7 @@ package struct RingBuffer<Element> {
         count += 1
     }
 
-    /// Takes the oldest out.
+    /// Removes the oldest element.
     @inlinable
     package mutating func popFirst() -> Element? {
         if count == 0 { return nil }
@@ -61,7 +61,7 @@ package struct RingBuffer<Element> {
         return element
     }
 
-    /// Takes the newest out.
+    /// Removes the newest element.
     @inlinable
     package mutating func popLast() -> Element? {
         if count == 0 { return nil }

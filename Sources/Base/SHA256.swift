@@ -29,7 +29,7 @@ package enum SHA256 {
         return (outerKey + inner).withView(hash)
     }
 
-    /// Whether two hashes are equal, in a time that does not tell where they differ.
+    /// Compares two hashes in constant time.
     package static func areEqual(_ first: [UInt8], _ second: [UInt8]) -> Bool {
         first.count == second.count && differingBits(first, second) == 0
     }

@@ -1,10 +1,12 @@
-/// Situations that only trouble leads to. A simulation that never meets one of them says nothing about it, so it notes which it has met.
+/// Coverage marks for situations that only faults lead to. A simulation that never reaches one proves nothing about it, so it
+/// notes which ones it has reached.
 ///
-/// Only a build with the trait `Simulation` does; in every other one `meets` is nothing. `Simulations/PlantedFaults` lists their names.
+/// Marks exist only in builds with the trait `Simulation`; elsewhere `meets` does nothing. `Simulations/PlantedFaults` lists
+/// their names.
 @usableFromInline
 package enum Situation {
     #if Simulation
-        /// Of this process, which has one thread.
+        /// The marks reached in this process, which is single-threaded.
         nonisolated(unsafe) private static var met: [StaticString] = []
 
         @usableFromInline
@@ -13,7 +15,7 @@ package enum Situation {
         }
     #endif
 
-    /// How many were met since the last `takeMet`, which has them in this order.
+    /// How many marks were reached since the last `takeMet`.
     package static var count: Int {
         #if Simulation
             met.count
@@ -22,7 +24,7 @@ package enum Situation {
         #endif
     }
 
-    /// The names of those that were met since the last call; one may come twice.
+    /// The names of the marks reached since the last call, in order. A name may repeat.
     package static func takeMet() -> [String] {
         #if Simulation
             defer { met.removeAll() }
@@ -33,7 +35,7 @@ package enum Situation {
     }
 }
 
-/// Notes that the situation of this name is there.
+/// Notes that the coverage mark with this name was reached.
 @inlinable @inline(__always)
 package func meets(_ name: StaticString) {
     #if Simulation
