@@ -1,7 +1,7 @@
 import Base
 
 extension Arguments {
-    /// Makes some words the arguments. They are copied: the list has their bytes until its next arguments.
+    /// Replaces the arguments with copies of `words`, which stay valid until the list is filled again.
     package func replace(with words: [[UInt8]]) {
         scratch.removeAll()
         for word in words { scratch.append(word) }
@@ -14,7 +14,7 @@ extension Arguments {
         check(offset == scratch.count, "the arguments are all that was copied")
     }
 
-    /// Makes a run of another list's arguments these ones, over the same bytes.
+    /// Replaces the arguments with a range of another list's arguments, without copying their bytes.
     package func take(_ other: Views, from first: Int, count length: Int) {
         check(first >= 0 && length >= 0 && first + length <= other.count, "a run of arguments lies in their list")
         removeAll(over: other.state.pointee.base)

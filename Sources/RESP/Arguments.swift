@@ -1,7 +1,7 @@
 import Base
 
-/// The arguments of one command: views into bytes that somebody else owns, kept as offsets so that the owner may move
-/// the bytes between two pieces of input.
+/// The arguments of one command: views into bytes that the caller owns. They are stored as offsets, so the owner may move the
+/// bytes when more input arrives.
 ///
 /// Reused: one instance serves every command of a thread, and allocates only when a command has more arguments than any
 /// before it. Filled by `RequestParser`, or by a decoder of another encoding through `removeAll(over:)` and
@@ -17,10 +17,10 @@ package final class Arguments {
         @inlinable init(offset: Int, count: Int) { (self.offset, self.count) = (offset, count) }
     }
 
-    /// Slots that are kept allocated however large one command was.
+    /// The capacity that the list shrinks back to after a very large command.
     static let slotsKept = 1024
 
-    /// What changes, behind a constant pointer for the reason that `ByteBuffer` gives.
+    /// The mutable state, behind a constant pointer for the same reason as `ByteBuffer.State`.
     @frozen @usableFromInline
     struct State {
         /// The bytes that the offsets count from.
@@ -45,7 +45,7 @@ package final class Arguments {
         state.deallocate()
     }
 
-    /// The arguments without a reference to the list: to read them counts nothing. Valid as long as somebody else has the list.
+    /// An unretained handle to the arguments, which avoids reference counting. Valid while something else keeps the list alive.
     @frozen @usableFromInline
     package struct Views {
         @usableFromInline let state: UnsafeMutablePointer<State>
@@ -93,7 +93,7 @@ package final class Arguments {
         return total
     }
 
-    /// At least `byteCount`, without a look at every argument: from the first one's beginning to the last one's end.
+    /// An upper bound on `byteCount` in constant time: the distance from the first argument's start to the last one's end.
     @inline(__always)
     package var byteCountBound: Int {
         if count == 0 { return 0 }
@@ -101,7 +101,7 @@ package final class Arguments {
         return last.offset + last.count - state.pointee.slots[0].offset
     }
 
-    /// Forgets all arguments; the next ones lie in `view`.
+    /// Removes all arguments and sets the base for the next ones.
     @inline(__always)
     package func removeAll(over view: ByteView) {
         if state.pointee.capacity > Arguments.slotsKept && count <= Arguments.slotsKept / 2 { shrink() }
@@ -109,8 +109,7 @@ package final class Arguments {
         state.pointee.count = 0
     }
 
-    /// Adds the `count` bytes at `offset` of the base as the next argument. They must lie in the base when the argument
-    /// is read, not yet now.
+    /// Adds the `count` bytes at `offset` of the base as the next argument. They need to be in the base only when it is read.
     @inlinable
     package func append(offset: Int, count length: Int) {
         check(offset >= 0 && length >= 0, "an argument lies inside its base")
@@ -119,14 +118,14 @@ package final class Arguments {
         state.pointee.count += 1
     }
 
-    /// Says where the bytes are now. The offsets stay.
+    /// Sets a new base after the bytes have moved. The offsets stay.
     @inline(__always)
     package func rebase(_ view: ByteView) { state.pointee.base = view }
 
-    /// Whether the arguments are copies in this list's own memory, and do not lie in the bytes that were parsed.
+    /// Whether the arguments are copies in this list's own memory, instead of views into the parsed input.
     package var areCopied: Bool { count > 0 && !scratch.isEmpty && state.pointee.base.start == scratch.view.start }
 
-    /// Takes over where the arguments of `other` lie in its base; `rebase` says where that is, whenever they are read.
+    /// Copies the offsets of `other`. Call `rebase` before reading the arguments.
     package func takeOffsets(of other: Arguments) {
         removeAll(over: .empty)
         for index in 0..<other.count {
@@ -147,7 +146,7 @@ package final class Arguments {
     @inline(never) @usableFromInline
     func grow() { reallocate(state.pointee.capacity * 2) }
 
-    /// Gives back what one very large command needed.
+    /// Releases the capacity that a very large command needed.
     @inline(never)
     private func shrink() {
         state.pointee.count = 0

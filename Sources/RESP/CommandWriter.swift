@@ -15,7 +15,7 @@ package struct CommandWriter {
         buffer.commit(header(room, 0, UInt8(ascii: "*"), UInt64(count)))
     }
 
-    /// The next argument. Its bytes must not lie in the output buffer.
+    /// The next argument. Its bytes must not point into the output buffer.
     package func argument(_ bytes: ByteView) {
         let room = buffer.reserve(bytes.count + 26)
         let start = header(room, 0, UInt8(ascii: "$"), UInt64(bytes.count))

@@ -1,7 +1,7 @@
 import Base
 
-/// Reads a whole view as a signed 64-bit integer, as Redis does everywhere: no blanks, no plus sign, no leading zeros, no "-0",
-/// nothing behind the digits. nil for anything else, also when out of range.
+/// Reads a whole view as a signed 64-bit integer, as Redis does everywhere: no spaces, no plus sign, no leading zeros, no "-0",
+/// nothing after the digits. nil for anything else, also when out of range.
 package func parseInteger(_ text: ByteView) -> Int64? {
     let negative = !text.isEmpty && text[0] == ASCII.minus
     guard let magnitude = parseUnsigned(negative ? text.dropFirst(1) : text) else { return nil }
@@ -31,9 +31,9 @@ package func parseUnsigned(_ text: ByteView) -> UInt64? {
     return value
 }
 
-/// Reads a whole view as a floating-point number, as Redis reads scores and increments: C's `strtod` without leading blanks
-/// and without "nan". So "inf", "-Infinity", "+5", ".5", "5.", "1e5" and "0x1p3" are numbers; what overflows, or underflows
-/// to zero, is not. Correctly rounded, the same bits on every platform.
+/// Reads a whole view as a floating-point number, as Redis reads scores and increments: C's `strtod` without leading spaces and
+/// without "nan". So "inf", "-Infinity", "+5", ".5", "5.", "1e5" and "0x1p3" are numbers; what overflows, or underflows to zero,
+/// is not. Correctly rounded, the same bits on every platform.
 package func parseDouble(_ text: ByteView) -> Double? {
     if text.isEmpty || text.count > doubleBytesMax { return nil }
     var position = 0
@@ -62,9 +62,9 @@ private struct Digits {
     var mantissa: UInt64 = 0
     /// Significant digits seen: leading zeros don't count.
     var significant = 0
-    /// Digits behind the point.
+    /// The number of digits after the point.
     var fraction = 0
-    /// Offset behind the digits and the point.
+    /// The offset after the digits and the point.
     var end = 0
 
     /// Reads digits with at most one point among them; nil when there is no digit.
@@ -136,13 +136,13 @@ private func parseDecimal(_ text: ByteView) -> Double? {
     return rounded(prefix: "", text.slice(0, digits.end), separator: "e", exponent: exponent)
 }
 
-/// The double that is nearest to a quotient of two positive integers: 64 bits of it, with a last one that stands for all behind it, are more
-/// than rounding needs.
+/// The double nearest to a quotient of two positive integers. 64 bits of the quotient, with a sticky last bit, are enough for
+/// correct rounding.
 private func quotient(_ dividend: UInt64, _ divisor: UInt64) -> Double {
     check(dividend > 0 && divisor > 0, "a quotient is positive")
     let (up, upDivisor) = (dividend.leadingZeroBitCount, divisor.leadingZeroBitCount)
     let (high, by) = (dividend << UInt64(up), divisor << UInt64(upDivisor))
-    // Half of the dividend is less than the divisor, so the quotient fits 64 bits and has its highest or second highest one.
+    // Half the dividend is less than the divisor, so the quotient fits 64 bits, with one of the top two bits set.
     let (bits, rest) = by.dividingFullWidth((high >> 1, high << 63))
     let exact = Double(bits | (rest == 0 ? 0 : 1))
     return exact * Double(sign: .plus, exponent: upDivisor - up - 63, significand: 1)

@@ -18,7 +18,7 @@ package indirect enum Reply: Equatable, Sendable {
     case map([Pair])
     /// `~`: a set, in the order it came.
     case set([Reply])
-    /// `>`: a message that no command asked for.
+    /// `>`: an out-of-band push message.
     case push([Reply])
     /// `,`: a floating-point number.
     case double(Double)

@@ -25,7 +25,7 @@ package enum ReplyError: Error, Equatable, Sendable {
     case invalidValue(type: UInt8)
     /// A string, line or aggregate is above its limit, or aggregates are nested too deep.
     case tooBig
-    /// Streamed strings and aggregates (`$?`, `*?`) are not spoken here; no Redis command replies with them.
+    /// Streamed strings and aggregates (`$?`, `*?`) are not supported; no Redis command replies with them.
     case streamed
 
     /// One line for the operator.
@@ -44,14 +44,14 @@ package enum ReplyError: Error, Equatable, Sendable {
 package enum ReplyOutcome: Equatable, Sendable {
     /// A whole reply. The caller drops `consumed` bytes.
     case reply(Reply, consumed: Int)
-    /// The reply goes on. The caller drops `consumed` bytes (they are understood and kept), and asks again when the rest
-    /// of the input has grown to `need` bytes.
+    /// The reply is incomplete. The caller drops `consumed` bytes, which the parser has stored, and calls again when the
+    /// remaining input has `need` bytes.
     case incomplete(consumed: Int, need: Int)
-    /// Not a reply; the connection is of no use any more.
+    /// Invalid input; the connection is unusable.
     case failure(ReplyError)
 }
 
-/// Reads replies of RESP2 and RESP3, in any pieces. Elements of an unfinished aggregate are kept, so nothing is parsed twice
+/// An incremental parser for RESP2 and RESP3 replies. Elements of an unfinished aggregate are kept, so nothing is parsed twice
 /// but the last string.
 package struct ReplyParser {
     /// What is accepted.
@@ -63,7 +63,7 @@ package struct ReplyParser {
     /// An aggregate that waits for elements.
     private struct Aggregate {
         var type: UInt8
-        /// Elements that it will have; keys and values count one each, and the reply behind attributes is one.
+        /// The expected number of elements. Keys and values count one each, as does the reply that follows attributes.
         var expected: Int
         var elements: [Reply] = []
     }
@@ -133,7 +133,7 @@ package struct ReplyParser {
         }
     }
 
-    /// Reads one value without parts, or the header of an aggregate, and moves `position` behind it.
+    /// Reads one value without parts, or the header of an aggregate, and moves `position` past it.
     private func step(_ input: ByteView, _ position: inout Int) throws(ReplyError) -> Step {
         let rest = input.dropFirst(position)
         if rest.isEmpty { return .incomplete(need: 1) }

@@ -1,7 +1,7 @@
 import Base
 
 /// Finds where replies end without building them: for load generators and proxies. Understands what `ReplyParser` does, checks
-/// less, and keeps two numbers between pieces of input.
+/// less, and keeps two numbers between calls.
 package struct ReplyScanner {
     /// Values still to come of the reply that has begun; 0 between replies.
     private var pending = 0
@@ -12,7 +12,7 @@ package struct ReplyScanner {
     package enum Outcome: Equatable, Sendable {
         /// The end of a reply; `isError` says whether it is an error itself (not whether one is inside).
         case reply(consumed: Int, isError: Bool)
-        /// The reply goes on; the caller drops `consumed` bytes and asks again with more.
+        /// The reply is incomplete. The caller drops `consumed` bytes and calls again with more.
         case incomplete(consumed: Int)
         /// Not a reply.
         case failure(ReplyError)
@@ -48,7 +48,7 @@ package struct ReplyScanner {
                 }
                 let pairs = type == UInt8(ascii: "%") || type == UInt8(ascii: "|")
                 if count > 0 { pending += pairs ? Int(count) * 2 : Int(count) }
-                // Attributes stand before a value and are none.
+                // Attributes precede a value and don't count as one.
                 if type == UInt8(ascii: "|") { pending += 1 }
             case UInt8(ascii: "+"), UInt8(ascii: "-"), UInt8(ascii: ":"), UInt8(ascii: "_"), UInt8(ascii: ","),
                 UInt8(ascii: "#"), UInt8(ascii: "("):

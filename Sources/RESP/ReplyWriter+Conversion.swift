@@ -1,6 +1,6 @@
 import Base
 
-// Replies that were written for one protocol and are given in the other.
+// Converts stored replies from one RESP version to the other.
 extension ReplyWriter {
     /// Writes whole replies of this store that were written in `origin`. Numbers, nulls and the kinds of aggregates become what they are in
     /// this writer's protocol; how elements are nested stays as it was.
@@ -10,14 +10,14 @@ extension ReplyWriter {
         convert(bytes, hasShapes: false)
     }
 
-    /// Writes whole replies that a writer has kept for both protocols, as this writer's has them.
+    /// Writes replies that were stored for both RESP versions (`init(shapedIn:)`), in this writer's version.
     package func replies(shaped bytes: ByteView) {
         if !discards { convert(bytes, hasShapes: true) }
     }
 
     private func convert(_ bytes: ByteView, hasShapes: Bool) {
         var offset = 0
-        // Parts to come of a marked aggregate, which hold no other.
+        // The remaining parts of a marked aggregate. Marked aggregates don't nest.
         var parts = 0
         while offset < bytes.count {
             guard let end = bytes.firstIndex(of: ASCII.carriageReturn, from: offset) else {

@@ -33,7 +33,7 @@ extension ReplyWriter {
         if discards || !buffer.admits(0) { return }
         let body = buffer.count - begun.offset
         check(body >= 0, "an aggregate ends behind its beginning")
-        // The header is written behind the body first, which gives its size; then both change places.
+        // Write the header after the body to learn its size, then move it to the front.
         switch begun.kind {
         case .array: array(count)
         case .map: map(count)
@@ -52,7 +52,7 @@ extension ReplyWriter {
         }
     }
 
-    /// Takes back everything since `begun`: the command failed after it had begun to answer.
+    /// Discards everything written since `begun`, for a command that failed after it began to reply.
     package func withdraw(_ begun: DeferredLength) {
         if discards || !buffer.admits(0) { return }
         buffer.truncate(to: begun.offset)

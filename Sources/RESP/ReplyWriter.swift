@@ -5,22 +5,22 @@ import Base
 /// What RESP2 lacks is written as Redis writes it there: maps and sets and push messages as arrays, doubles and big
 /// numbers as bulk strings, booleans as 0 and 1, nulls as a null bulk string.
 ///
-/// A small value type: pass it along by value. The bytes of views must not lie in the output buffer itself. It does not keep the buffer
-/// alive: who has the buffer uses the writer.
+/// A small value type: pass it along by value. The bytes of views must not point into the output buffer itself. It does not
+/// retain the buffer, so the caller must keep that alive.
 package struct ReplyWriter {
-    /// Where replies go. Of a writer that discards: a buffer of nobody's, which stays empty.
+    /// Where replies go. A discarding writer uses a shared dummy buffer that stays empty.
     let buffer: ByteBuffer.End
-    /// How they are written.
+    /// The RESP version to write.
     package let version: RESPVersion
-    /// Whether what is written is kept, to be given in either protocol later (`replies(shaped:)`): then it is protocol 3, and aggregates that the two nest in
-    /// different ways are marked.
+    /// Whether the output is stored to be sent later in either RESP version (`replies(shaped:)`). It is then RESP3, with marks on
+    /// the aggregates that the two versions nest differently.
     let keepsShapes: Bool
     /// Whether everything is dropped instead (`CLIENT REPLY OFF` and `SKIP`).
     package var discards: Bool {
         didSet { check(discards || !oldValue, "a writer that discards has nowhere to write to") }
     }
 
-    /// Nothing is ever written to it, so all threads have the same one.
+    /// Nothing is ever written to it, so all threads can share it.
     nonisolated(unsafe) private static let nowhere = ByteBuffer(capacity: 16)
 
     /// A writer at the end of `buffer`.
@@ -31,7 +31,7 @@ package struct ReplyWriter {
         self.discards = discards
     }
 
-    /// A writer of replies that are kept for both protocols.
+    /// A writer for replies that are stored for both RESP versions.
     package init(shapedIn buffer: ByteBuffer) {
         self.buffer = buffer.end
         version = .three
@@ -47,13 +47,13 @@ package struct ReplyWriter {
     /// A simple string (status) whose text is known to hold no line end.
     package func simple(_ text: StaticString) { line(UInt8(ascii: "+"), ByteView(text)) }
 
-    /// A simple string (status). Line ends become blanks.
+    /// A simple string (status). Line ends become spaces.
     package func simple(_ text: ByteView) { line(UInt8(ascii: "+"), text) }
 
-    /// An error: its code in capitals, a blank, its text ("ERR syntax error").
+    /// An error: its code in capitals, a space, its text ("ERR syntax error").
     package func error(_ text: StaticString) { line(UInt8(ascii: "-"), ByteView(text)) }
 
-    /// An error from bytes. As Redis writes them: line ends at its end are left out, others become blanks.
+    /// An error from bytes. As Redis writes them: line ends at its end are left out, others become spaces.
     package func error(_ text: ByteView) {
         var count = text.count
         while count > 0, text[count - 1] == ASCII.carriageReturn || text[count - 1] == ASCII.lineFeed { count -= 1 }
@@ -74,7 +74,7 @@ package struct ReplyWriter {
         let room = buffer.extend(by: headerBytes + bytes.count + 2)
         let (tens, ones) = UInt8(truncatingIfNeeded: bytes.count).quotientAndRemainder(dividingBy: 10)
         room.storeBytes(of: UInt8(ascii: "$"), as: UInt8.self)
-        // Of a single digit, the ones take this place.
+        // For a one-digit length, the ones digit overwrites this byte.
         room.storeBytes(of: 0x30 | tens, toByteOffset: 1, as: UInt8.self)
         let content = room + headerBytes
         (content - 3).storeBytes(of: 0x30 | ones, as: UInt8.self)
@@ -166,7 +166,7 @@ package struct ReplyWriter {
         if version == .two { bulk(digits) } else { line(UInt8(ascii: "("), digits) }
     }
 
-    // MARK: nothing
+    // MARK: nulls
 
     /// "There is no such value": a null bulk string in RESP2.
     package func null() { if version == .two { preformatted("$-1\r\n") } else { preformatted("_\r\n") } }
@@ -192,7 +192,7 @@ package struct ReplyWriter {
     /// The header of a push message; an array in RESP2.
     package func push(_ count: Int) { aggregate(UInt8(ascii: version == .two ? "*" : ">"), count) }
 
-    /// The header of `count` pairs, each of which `pair()` begins: arrays of their own, or one behind the other in RESP2.
+    /// The header of `count` pairs, each of which `pair()` begins. Pairs are nested arrays in RESP3 and flattened in RESP2.
     package func pairs(_ count: Int) {
         if version == .two { return array(count * 2) }
         aggregate(UInt8(ascii: keepsShapes ? ">" : "*"), count)
@@ -225,7 +225,7 @@ package struct ReplyWriter {
         buffer.append(replies)
     }
 
-    // MARK: how
+    // MARK: helpers
 
     private func aggregate(_ marker: UInt8, _ count: Int) {
         check(count >= 0, "an aggregate has no negative length")
@@ -235,7 +235,7 @@ package struct ReplyWriter {
         buffer.commit(header(room, 0, marker, UInt64(count)))
     }
 
-    /// A marker, a text with its line ends made blank, a line end.
+    /// Writes a marker, the text with line ends replaced by spaces, and a line end.
     private func line(_ marker: UInt8, _ text: ByteView) {
         if discards || !buffer.admits(text.count) { return }
         let room = buffer.reserve(text.count + 3)
@@ -258,7 +258,7 @@ private func shortHeader(_ marker: UInt8, _ digit: UInt32) -> UInt32 {
     (UInt32(marker) | (0x30 + digit) << 8 | UInt32(lineEnd) << 16).littleEndian
 }
 
-/// Writes a marker, a length and a line end at `offset` (at most 23 bytes); returns the offset behind them.
+/// Writes a marker, a length and a line end at `offset` (at most 23 bytes); returns the offset after them.
 @inline(__always)
 func header(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ marker: UInt8, _ length: UInt64) -> Int {
     check(room.count - offset >= 23, "a header has room")
@@ -272,7 +272,7 @@ func header(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ marker: UInt
     return end + 2
 }
 
-/// Writes decimal digits at `offset` (at most 20 bytes); returns the offset behind them.
+/// Writes decimal digits at `offset` (at most 20 bytes); returns the offset after them.
 @inline(__always)
 func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ value: Int64) -> Int {
     if value >= 0 { return decimal(room, offset, magnitude: UInt64(value)) }
@@ -280,7 +280,7 @@ func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ value: Int6
     return decimal(room, offset + 1, magnitude: value.magnitude)
 }
 
-/// Writes decimal digits at `offset` (at most 20 bytes); returns the offset behind them.
+/// Writes decimal digits at `offset` (at most 20 bytes); returns the offset after them.
 @inline(__always)
 func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, magnitude: UInt64) -> Int {
     let end = offset + decimalDigitCount(magnitude)

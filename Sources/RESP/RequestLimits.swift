@@ -17,21 +17,21 @@ package struct RequestLimits: Sendable, Equatable {
     package init() {}
 }
 
-/// Why the bytes of a client are not a request. The connection can't go on: the error is answered, then it is closed.
+/// Why a client's input is not a valid request. The server replies with the error and closes the connection.
 package enum ProtocolError: Error, Equatable, Sendable {
-    /// The number behind `*` is not a number or above `argumentsMax`.
+    /// The number after `*` is not a number or above `argumentsMax`.
     case invalidMultibulkLength
-    /// The number behind `$` is not a number, negative, or above `bulkBytesMax`.
+    /// The number after `$` is not a number, negative, or above `bulkBytesMax`.
     case invalidBulkLength
     /// A bulk string does not start with `$` but with this byte.
     case expectedBulk(got: UInt8)
     /// No line end within `inlineBytesMax` bytes of an inline command.
     case inlineTooBig
-    /// No line end within `inlineBytesMax` bytes behind `*`.
+    /// No line end within `inlineBytesMax` bytes after `*`.
     case multibulkCountTooBig
-    /// No line end within `inlineBytesMax` bytes behind `$`.
+    /// No line end within `inlineBytesMax` bytes after `$`.
     case bulkCountTooBig
-    /// An inline command opens a quote that it does not close, or goes on right behind a closing quote.
+    /// An inline command opens a quote that it does not close, or has no space after a closing quote.
     case unbalancedQuotes
     /// More arguments than a client may send before it authenticates.
     case unauthenticatedMultibulkLength
@@ -39,7 +39,7 @@ package enum ProtocolError: Error, Equatable, Sendable {
     case unauthenticatedBulkLength
     /// The whole command is larger than `queryBufferMax`, given here in bytes.
     case queryTooBig(bytesMax: Int)
-    /// A zero byte in an inline command: what talks here does not speak RESP (TLS, for instance).
+    /// A zero byte in an inline command: the client uses another protocol, such as TLS.
     case zeroByteInline
 
     /// The reply's text, as Redis words it where Redis has it.

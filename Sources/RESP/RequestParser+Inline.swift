@@ -1,8 +1,8 @@
 import Base
 
-// Inline commands: what a person types into telnet. Words are separated by blanks; "…" resolves \n \r \t \b \a \xHH and
-// takes any other escaped byte as it is; '…' resolves only \'. Quotes may start inside a word, as in a shell, but a
-// closing quote must end its word.
+// Inline commands: what a person types into telnet. Words are separated by spaces; "…" resolves \n \r \t \b \a \xHH and takes any
+// other escaped byte as it is; '…' resolves only \'. Quotes may start inside a word, as in a shell, but a closing quote must end
+// its word.
 extension RequestParser {
     /// Parses one line into words, whose bytes live in the scratch buffer of `arguments`.
     @inline(never)
@@ -10,7 +10,7 @@ extension RequestParser {
         let feed: Int
         switch findLineEnd(ASCII.lineFeed, in: input, line: 0) {
         case .at(let index): feed = index
-        // A zero byte never belongs to an inline command: whoever sends it speaks another protocol and would wait for ever.
+        // An inline command never has a zero byte. The sender uses another protocol and would otherwise wait forever.
         case .missing: return hasZero(input) ? .failure(.zeroByteInline) : .incomplete(need: input.count + 1)
         case .tooFar: return hasZero(input) ? .failure(.zeroByteInline) : .failure(.inlineTooBig)
         }
@@ -56,7 +56,7 @@ extension RequestParser {
         return true
     }
 
-    /// Appends what stands between quotes and moves behind the closing one; false when there is none.
+    /// Appends a quoted string's content and moves past the closing quote; false if there is none.
     private func quoted(_ line: ByteView, _ position: inout Int, _ output: ByteBuffer, quote: UInt8) -> Bool {
         while position < line.count {
             let byte = line[position]

@@ -4,7 +4,7 @@ import Base
 package enum ParseOutcome: Equatable, Sendable {
     /// A whole command; its arguments are in `arguments`. The caller drops `consumed` bytes when it is done with them.
     case command(consumed: Int)
-    /// The command goes on behind the input. It is not worth asking again before the input holds `need` bytes.
+    /// The command is incomplete. There is no need to call again until the input has `need` bytes.
     case incomplete(need: Int)
     /// Nothing to do (an empty line, `*0`): the caller drops `consumed` bytes.
     case empty(consumed: Int)
@@ -14,12 +14,12 @@ package enum ParseOutcome: Equatable, Sendable {
 
 /// Finds commands in what a client sends: arrays of bulk strings, and inline commands.
 ///
-/// Works in place: the input is the connection's unconsumed bytes, contiguous and starting where the last command ended.
-/// When a command is cut, the caller keeps the bytes, adds what arrives, and asks again. To be cheap then the
-/// parser keeps what it knows of long commands; so that idle connections cost nothing, it starts short ones again.
+/// Works in place: the input is the connection's unconsumed bytes, contiguous and starting where the last command ended. If a
+/// command is incomplete, the caller keeps the bytes, appends new input, and calls again. The parser saves its progress for
+/// commands with many arguments. It parses short ones again, so that idle connections need no memory.
 ///
-/// The outcome does not depend on how the bytes were cut into pieces. One parser for one connection: copies would share
-/// the kept part.
+/// The outcome does not depend on how the input is split across reads. Use one parser per connection: copies would share the
+/// saved progress.
 package struct RequestParser {
     /// Commands with fewer parsed arguments than this are parsed again from their start (a few nanoseconds for each
     /// argument, whatever its size).
@@ -153,7 +153,7 @@ package struct RequestParser {
         return .next
     }
 
-    /// Keeps what is parsed of a command that would be long to parse again.
+    /// Saves the progress of a command that would be expensive to parse again.
     private mutating func keep(_ arguments: Arguments, expected: Int, position: Int) {
         if arguments.count < RequestParser.argumentsKeptMin { return }
         let store = kept ?? Arguments()
@@ -165,7 +165,7 @@ package struct RequestParser {
     }
 
     /// The usual header: a marker, one to nine digits without a leading zero, the line end. -1 for anything else, which
-    /// the careful way then judges.
+    /// `length64` then handles.
     @inline(__always)
     private func plainLength(_ input: ByteView, _ position: inout Int) -> Int {
         var cursor = position + 1
@@ -202,7 +202,7 @@ package struct RequestParser {
         case failure(ProtocolError)
     }
 
-    /// Any header: a marker at `position`, an integer, the line end; moves `position` behind it.
+    /// Any header: a marker at `position`, an integer, the line end; moves `position` past it.
     @inline(never)
     private mutating func length64(
         _ input: ByteView, _ position: inout Int, tooLong: ProtocolError
@@ -211,7 +211,7 @@ package struct RequestParser {
         case .missing: return .incomplete(need: input.count + 1)
         case .tooFar: return .failure(tooLong)
         case .at(let end):
-            // The line feed must be there too; which byte it is, Redis does not look at.
+            // The line feed must have arrived too. Like Redis, don't check its value.
             if end + 2 > input.count { return .incomplete(need: end + 2) }
             // The marker itself may be the line end: then there are no digits, and the caller refuses the marker.
             let digits = end == position ? ByteView.empty : input.slice(position + 1, end - position - 1)
@@ -227,7 +227,7 @@ package struct RequestParser {
         case tooFar
     }
 
-    /// Looks for `byte` in the line that starts at `line`, within `inlineBytesMax` bytes, going on where the last search of the
+    /// Looks for `byte` in the line that starts at `line`, within `inlineBytesMax` bytes, continuing where the last search of the
     /// same line stopped.
     mutating func findLineEnd(_ byte: UInt8, in input: ByteView, line: Int) -> LineEndOutcome {
         let from = searchedLine == line ? max(searched, line) : line
