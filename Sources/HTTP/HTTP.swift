@@ -1,8 +1,9 @@
-// HTTP: as much of HTTP/1.1 (RFC 9112) as a node needs to tell of itself.
+// HTTP: the subset of HTTP/1.1 (RFC 9112) that a node needs to report its status and metrics.
 //
-// Owns the head of a request and that of a response, in bytes. GET and HEAD alone, one request a connection, no bodies from clients: what would need more is an
-// error with a status of its own.
+// Owns parsing request heads and writing responses. It supports only GET and HEAD, one request per connection and no request
+// bodies. Anything else gets an error with a specific status.
 //
-// It never opens a socket, reads a clock or knows what a path means. Limits are `HTTPRequestParser`'s; the time that a request may take is its caller's.
+// It never opens a socket, reads a clock or interprets a path. `HTTPRequestParser` enforces size limits; the caller enforces
+// timeouts.
 //
 // Where to start reading: `HTTPRequestParser.next(in:)`, then `HTTPResponse`.

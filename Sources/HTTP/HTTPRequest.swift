@@ -7,7 +7,7 @@ package struct HTTPRequest: Equatable, Sendable {
     }
 
     package let method: Method
-    /// As it was sent, without what stands behind `?`. Escapes stay as they are.
+    /// The path as sent, without the query string. Percent escapes are not decoded.
     package let path: String
 
     package init(_ method: Method, path: String) {
@@ -45,7 +45,8 @@ package enum HTTPRefusal: Error, Equatable, Sendable {
     }
 }
 
-/// Finds the request at the start of a connection's input. Of each byte it looks at the end of the head once, however the input is cut.
+/// Parses the request at the start of a connection's input. It scans each byte for the end of the head only once, however the
+/// input is split.
 package struct HTTPRequestParser: Sendable {
     package static let headBytesMax = 8192
 
@@ -55,12 +56,12 @@ package struct HTTPRequestParser: Sendable {
         case refusal(HTTPRefusal)
     }
 
-    /// Bytes in which the head does not end.
+    /// How many bytes were already searched for the end of the head.
     private var searched = 0
 
     package init() {}
 
-    /// - Parameter input: all that has come on the connection.
+    /// - Parameter input: all bytes received on the connection so far.
     package mutating func next(in input: ByteView) -> Outcome {
         while let end = input.firstIndex(of: 0x0A, from: searched) {
             if end >= HTTPRequestParser.headBytesMax { return .refusal(.head) }
@@ -98,12 +99,12 @@ package struct HTTPRequestParser: Sendable {
                 if digits.contains(where: { $0 != 0x30 }) { return .refusal(.body) }
             }
         }
-        // HTTP/1.1 says which host is meant, once.
+        // HTTP/1.1 requires exactly one Host header.
         if hosts > 1 || request.isNew && hosts == 0 { return .refusal(.malformed) }
         return .request(request.0)
     }
 
-    /// The next line without its end; nil behind the last.
+    /// The next line without its line end; nil after the last.
     private static func line(_ head: ByteView, _ start: inout Int) -> ByteView? {
         guard let end = head.firstIndex(of: 0x0A, from: start) else { return nil }
         let count = end > start && head[end - 1] == 0x0D ? end - start - 1 : end - start
@@ -111,7 +112,7 @@ package struct HTTPRequestParser: Sendable {
         return head.slice(start, count)
     }
 
-    /// Reads "GET /path HTTP/1.1"; says with the request whether it is of HTTP/1.1.
+    /// Parses "GET /path HTTP/1.1". `isNew` is true for HTTP/1.1.
     private static func requestLine(_ line: ByteView) -> Result<(HTTPRequest, isNew: Bool), HTTPRefusal> {
         let words = line.array.split(separator: 0x20, omittingEmptySubsequences: false)
         guard words.count == 3, !words[0].isEmpty, words[0].allSatisfy(isTokenByte) else { return .failure(.malformed) }

@@ -26,12 +26,12 @@ package enum HTTPStatus: Int, Sendable {
     }
 }
 
-/// An answer, after which the connection ends.
+/// A response, after which the connection is closed.
 package struct HTTPResponse: Sendable {
     package var status: HTTPStatus
     package var type: StaticString
     package var body: String
-    /// Whence a page may take what it needs, for the browser to keep to.
+    /// The Content-Security-Policy: where the browser may load resources from.
     package var policy: String
 
     package init(
