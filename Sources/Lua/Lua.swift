@@ -2,8 +2,8 @@
 //
 // Owns the language: compiler, virtual machine, heap with its collector, the library. It knows nothing of the store: a host gives
 // it native functions. It never does I/O, reads no clock, has no randomness but the seed that the host gives, and nothing that a
-// script can see depends on addresses, on the order of a hash table or on the C library. Every run is bounded (`Limits`) and may
-// pause between any two instructions.
+// script can see depends on addresses, on the order of a hash table or on the C library. Every *run* (one execution of a script)
+// is bounded (`Limits`) and may pause between any two instructions.
 //
 // Start with `Value` (eight bytes; numbers, strings, tables), `Engine` (one for many runs) and `Call` (what a native function
 // sees).
@@ -29,7 +29,8 @@
 // - A native function calls Lua by asking for it and returning: `call.run(function, arguments, step: 1)`. It is then called again
 //   with `call.step == 1`, the same arguments, what it had pushed as `call.kept(0)`… and the results as `call.answer(0)`….
 // - Before something is built that is much larger than the arguments: `try call.heap.requireRoom(forString: bytes)`. Work that
-//   grows with what a function is given is counted: `call.heap.charge(bytes:)`, or `try call.charge(steps)`, which throws at the limit.
+//   grows with what a function is given is counted: `call.heap.charge(bytes:)`, or `try call.charge(steps)`, which throws at the
+//   limit.
 // - `call.random` is the generator of the run, for `math.random`.
 //
 // Running scripts from a host:
@@ -45,15 +46,15 @@
 //     engine.call(script.function, with: [])
 //     while true {
 //         switch engine.resume(budget: 100_000) {
-//         case .paused: …                       // let others work, then go on
+//         case .paused: …                       // let others work, then resume
 //         case .waiting: …                      // a native function said `call.wait(step:)`
-//         case .finished(let values): …         // convert them now: they go with the run
+//         case .finished(let values): …         // convert them now: they are freed with the run
 //         case .failed(let error): …            // a string, or a table with `err`
 //         case .exceeded(let limit): …
 //         }
 //     }
-//     engine.end()                              // also where a run is given up in the middle
+//     engine.end()                              // also when a run is abandoned midway
 //
-// - Functions that last (`redis.register_function`): `beginLibrary` … `endLibrary(keeping:)` in place of `begin` … `end`; what a run changes in
-//   their variables is taken back at its end. `discard` frees them.
+// - Functions that last (`redis.register_function`): `beginLibrary` … `endLibrary(keeping:)` in place of `begin` … `end`; a run's
+//   changes to their variables are undone when it ends. `discard` frees them.
 // - Another table of globals for a run: `heap.makeTable()` during set-up, `install(_:in:)`, `seal`, and `begin(seed:globals:)`.

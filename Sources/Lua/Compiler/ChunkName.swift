@@ -2,7 +2,7 @@ import Base
 
 /// How messages name a source.
 enum ChunkName {
-    /// Bytes of a name with its closing zero, as in C: in messages of a run, and in those of the compiler.
+    /// The maximum size of a name, including C's terminating zero: in runtime errors, and in compiler errors.
     static let runBytes = 60
     static let compilerBytes = 80
 
@@ -11,7 +11,7 @@ enum ChunkName {
         if name[0] == UInt8(ascii: "=") { return name.dropFirst(1).slice(0, min(name.count - 1, bytesMax - 1)).array }
         if name[0] == UInt8(ascii: "@") {
             let rest = name.dropFirst(1)
-            // Of a long name the end says more.
+            // Keep the end of a long name, which is more informative.
             let room = bytesMax - 8
             if rest.count <= room { return rest.array }
             return Array("...".utf8) + rest.dropFirst(rest.count - room).array

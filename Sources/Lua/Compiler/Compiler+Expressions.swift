@@ -1,7 +1,7 @@
 import Base
 
 extension Compiler {
-    /// A list of expressions; all but the last are in registers behind one another. Returns their number.
+    /// A list of expressions; all but the last are in consecutive registers. Returns their number.
     mutating func parseExpressionList(_ last: inout Expression) throws(SyntaxError) -> Int {
         var count = 1
         last = try parseExpression()
@@ -133,7 +133,7 @@ extension Compiler {
         }
     }
 
-    /// `.name` behind a table.
+    /// `.name` after a table expression.
     mutating func parseField(_ table: inout Expression) throws(SyntaxError) {
         try build { builder throws(FunctionBuilder.BuildError) in _ = try builder.putIntoAnyRegister(&table) }
         try lexer.advance()
@@ -177,7 +177,7 @@ extension Compiler {
                 }
                 builder.line = line
                 let place = builder.emit(Instruction(.call, a: base, b: count, c: 2))
-                // The function and its arguments go, one result comes.
+                // The call replaces the function and its arguments with one result.
                 builder.freeRegister = base + 1
                 return place
             })
@@ -195,7 +195,7 @@ extension Compiler {
         var item = Expression(.void)
         var (elements, stored, fields) = (0, 0, 0)
         while lexer.token != .closeBrace {
-            // What came before the last comma.
+            // Store the previous list item.
             if item.kind != .void {
                 try build { builder throws(FunctionBuilder.BuildError) in try builder.putIntoNextRegister(&item) }
                 item = Expression(.void)
@@ -229,7 +229,7 @@ extension Compiler {
         } else if elements > stored {
             storeElements(table.place, elements, &stored, isOpen: false)
         }
-        // How many values an open end has is known in the run only.
+        // The number of values of a trailing call or `...` is known only at run time.
         function.code[place].b = Instruction.packed(isOpen ? elements - 1 : elements)
         function.code[place].c = Instruction.packed(fields)
         return table

@@ -109,7 +109,8 @@ extension Compiler {
         try lexer.advance()
         try parseChunk()
         try expect(.until, closing: .repeat, line: line)
-        // The condition sees the variables of the block. Only a plain jump leads back: there the run counts and may pause.
+        // The condition sees the block's variables. Loop back with a plain jump, because that is where instructions are counted
+        // and the script may pause.
         var condition = try parseExpression()
         try build { builder throws(FunctionBuilder.BuildError) in try builder.goIfFalse(&condition) }
         let captured = function.blocks.last.flatMap { $0.hasCaptured ? $0.variableCount : nil }
@@ -234,7 +235,7 @@ extension Compiler {
         let register = function.freeRegister - 1
         var body = try parseFunctionBody(isMethod: false, line: lexer.line)
         try build { builder throws(FunctionBuilder.BuildError) in try builder.store(&body, in: Expression(.local, register)) }
-        // Messages know the name from here on.
+        // Error messages can use the name from here on.
         if let index = function.scope.last { function.variables[index].start = function.code.count }
     }
 

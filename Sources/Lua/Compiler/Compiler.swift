@@ -45,7 +45,7 @@ struct Compiler {
     mutating func enterLevel() throws(SyntaxError) {
         lexer.levels += 1
         if lexer.levels > Lexer.levelsMax { throw lexer.failure("chunk has too many syntax levels") }
-        // Memory that the text takes is the run's.
+        // Memory used for compiling counts towards the run's limit.
         if lexer.heap.isFull { throw SyntaxError(message: [], limit: .memory) }
     }
 
@@ -150,7 +150,7 @@ struct Compiler {
         function.patchToHere(block.breaks)
     }
 
-    /// Ends the current function; the one around it goes on.
+    /// Finishes the current function and returns to the enclosing one.
     mutating func finishFunction() -> Prototype {
         function.line = lexer.lastLine
         function.emit(Instruction(.returnNone))

@@ -36,7 +36,7 @@ extension FunctionBuilder {
     /// Emits a jump that is taken where the truth of the expression is `truth`.
     private func jumpOn(_ expression: inout Expression, _ truth: Bool) throws(BuildError) -> Int {
         if expression.kind == .relocatable, code[expression.place].operation == .not, expression.place == code.count - 1 {
-            // "not" and a jump are the opposite jump.
+            // Fold "not" into the jump by inverting it.
             let register = code[expression.place].b
             code.removeLast()
             lines.removeLast()
@@ -50,7 +50,7 @@ extension FunctionBuilder {
         )
     }
 
-    /// Goes on where the expression is true, and jumps where it is false.
+    /// Falls through if the expression is true, and jumps if it is false.
     func goIfTrue(_ expression: inout Expression) throws(BuildError) {
         dischargeVariable(&expression)
         var exit = FunctionBuilder.noJump
@@ -66,7 +66,7 @@ extension FunctionBuilder {
         expression.trueJumps = FunctionBuilder.noJump
     }
 
-    /// Goes on where the expression is false, and jumps where it is true.
+    /// Falls through if the expression is false, and jumps if it is true.
     func goIfFalse(_ expression: inout Expression) throws(BuildError) {
         dischargeVariable(&expression)
         var exit = FunctionBuilder.noJump
@@ -110,7 +110,7 @@ extension FunctionBuilder {
         expression = Expression(.relocatable, emit(Instruction(operation == .negate ? .negate : .length, b: register)))
     }
 
-    /// What is to be done between the two operands.
+    /// Emits the code that comes between the two operands.
     func infix(_ operation: Binary, _ left: inout Expression) throws(BuildError) {
         switch operation {
         case .and: try goIfTrue(&left)
@@ -122,7 +122,7 @@ extension FunctionBuilder {
         }
     }
 
-    /// What is to be done behind the two operands; the result replaces the left one.
+    /// Emits the code that follows the two operands. The result replaces the left one.
     func postfix(_ operation: Binary, _ left: inout Expression, _ right: inout Expression) throws(BuildError) {
         switch operation {
         case .and:
@@ -187,7 +187,7 @@ extension FunctionBuilder {
         }
     }
 
-    /// Computes with constants, where the result is the same as in a run and no special number.
+    /// Folds constants, unless the result would be NaN or a division by zero.
     private static func fold(_ operation: Binary, _ left: Double, _ right: Double) -> Double? {
         let result: Double
         switch operation {
@@ -205,7 +205,7 @@ extension FunctionBuilder {
     private func compareSwapped(
         _ operation: Operation, _ left: inout Expression, _ right: inout Expression
     ) throws(BuildError) {
-        // Both are put where they stay in the order of the source, as their code may have effects.
+        // Evaluate both operands in source order, since they may have side effects.
         if !left.isNumeral { try putIntoAnyRegister(&left) }
         if !right.isNumeral { try putIntoAnyRegister(&right) }
         try compare(operation, &right, &left)

@@ -2,8 +2,8 @@ import Base
 
 /// The code of one function while it is compiled: instructions, constants, registers and variables.
 ///
-/// Registers are a stack: variables below, temporary values above. Jumps whose target isn't known yet are lists: each holds the
-/// place of the next one where its distance will be.
+/// Registers are a stack: variables below, temporary values above. Jumps whose target isn't known yet form linked lists: each
+/// stores the position of the next one in its offset field.
 final class FunctionBuilder {
     /// The end of a list of jumps.
     static let noJump = -1
@@ -50,7 +50,7 @@ final class FunctionBuilder {
     var blocks: [Block] = []
     var freeRegister = 0
     var stackSize = 2
-    /// Where a jump may lead: what stands before can't be changed any more.
+    /// The last jump target. Instructions before it must not be merged with later ones.
     private var lastTarget = -1
     /// The line of the instructions to come, and of the source.
     var line = 1
@@ -68,7 +68,7 @@ final class FunctionBuilder {
             text: (lineDefined == 0 ? "main function" : "function at line \(lineDefined)") + " has more than \(limit) \(what)")
     }
 
-    /// Too much of something; the parser adds the position.
+    /// A compiler limit was exceeded; the parser adds the position.
     struct BuildError: Error {
         let text: String
     }
@@ -82,7 +82,7 @@ final class FunctionBuilder {
         return code.count - 1
     }
 
-    /// Constants of a function are found again by a table. There minus zero is the key zero, so a function has the one that came
+    /// Returns a constant's index, reusing an equal one. The lookup table treats -0 as 0, so a function keeps whichever came
     /// first, as in Lua 5.1.
     func constant(_ value: Value) throws(BuildError) -> Int {
         if value.isNil, let nilConstant { return nilConstant }
@@ -122,7 +122,7 @@ final class FunctionBuilder {
 
     func jump() -> Int { emit(Instruction(.jump, d: FunctionBuilder.noJump)) }
 
-    /// The place of the next instruction, to which a jump will lead.
+    /// Marks the next instruction as a jump target and returns its position.
     func label() -> Int {
         lastTarget = code.count
         return code.count
@@ -256,7 +256,7 @@ final class FunctionBuilder {
         expression.kind = .relocatable
     }
 
-    /// Puts the value into a register, but for the jumps out of the expression.
+    /// Puts the value into a register, ignoring the expression's pending jumps.
     private func discharge(_ expression: inout Expression, to register: Int) throws(BuildError) {
         dischargeVariable(&expression)
         switch expression.kind {
@@ -272,7 +272,7 @@ final class FunctionBuilder {
         expression.place = register
     }
 
-    /// Puts the value into a register, but for the jumps out of the expression.
+    /// Puts the value into any register, ignoring the expression's pending jumps.
     func dischargeToAnyRegister(_ expression: inout Expression) throws(BuildError) {
         if expression.kind == .register { return }
         try reserve(1)

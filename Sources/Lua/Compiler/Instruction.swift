@@ -1,6 +1,6 @@
 /// One instruction: eight bytes. The operation, a register `a`, and `b` and `c` of 16 bits each; or `b` and the 32 bits of `d`.
 ///
-/// R is a register, K a constant. A jump counts from the instruction behind it.
+/// R is a register, K a constant. A jump's offset is relative to the next instruction.
 struct Instruction {
     var bits: UInt64
 
@@ -41,7 +41,7 @@ struct Instruction {
         get { Int(Int32(truncatingIfNeeded: Int64(bitPattern: bits) >> 32)) }
         set { bits = bits & 0xFFFF_FFFF | UInt64(UInt32(bitPattern: Int32(newValue))) << 32 }
     }
-    /// A size in a few bits, rounded up: four of them count, as in Lua 5.1.
+    /// Encodes a size as a 4-bit mantissa and an exponent, rounded up, as in Lua 5.1.
     static func packed(_ size: Int) -> Int {
         var (digits, exponent) = (size, 0)
         while digits >= 16 {
@@ -58,7 +58,7 @@ struct Instruction {
     var isConstant: Bool { bits >> 48 != 0 }
 }
 
-/// What an instruction does. The order matters where it is said.
+/// The opcodes. Their order matters where noted.
 enum Operation: UInt8, CaseIterable {
     /// R[a] = R[b]
     case move
@@ -110,7 +110,7 @@ enum Operation: UInt8, CaseIterable {
     /// The same, and R[a] = R[b] where it jumps.
     case keepIfTrue, keepIfFalse
 
-    /// Calls R[a] with b - 1 arguments behind it (0: up to the top) for c - 1 results (0: all).
+    /// Calls R[a] with b - 1 arguments after it (0: up to the top) for c - 1 results (0: all).
     case call
     /// Returns what R[a] gives for b - 1 arguments.
     case tailCall
@@ -120,9 +120,9 @@ enum Operation: UInt8, CaseIterable {
     case forPrepare, forLoop
     /// R[a + 4]… = R[a](R[a + 1], R[a + 2]), b variables; jumps while the first isn't nil. R[a + 3] is a hint for `next`.
     case forEach
-    /// R[a][d + 1…] = b values behind R[a] (0: up to the top)
+    /// R[a][d + 1…] = b values after R[a] (0: up to the top)
     case setList
-    /// Variables from R[a] on live no longer in the stack.
+    /// Moves the captured variables from R[a] on off the stack (closes upvalues).
     case close
     /// R[a] = function d made here
     case closure

@@ -83,7 +83,7 @@ struct Lexer {
         }
     }
 
-    /// The token behind the current one.
+    /// The next token after the current one.
     mutating func peek() throws(SyntaxError) -> Token {
         if let ahead { return ahead.token }
         let current = Saved(token: token, number: number, string: string, start: start, end: end)
@@ -235,7 +235,7 @@ struct Lexer {
 
     // MARK: strings
 
-    /// The number of "=" in "[==[", where that stands here.
+    /// The number of "=" in "[==[", if a long bracket starts here.
     private func longBracketLevel() -> Int? {
         var level = 0
         while byte(1 + level) == UInt8(ascii: "=") { level += 1 }
@@ -305,7 +305,7 @@ struct Lexer {
     }
 
     private mutating func readEscape(_ quote: UInt8, _ bytes: inout [UInt8]) throws(SyntaxError) {
-        // At the end the message comes with the next turn.
+        // At the end of the source, the caller's next iteration reports the error.
         guard let letter = byte() else { return }
         switch letter {
         case UInt8(ascii: "a"): bytes.append(7)

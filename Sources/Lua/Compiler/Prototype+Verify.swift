@@ -1,9 +1,9 @@
 import Base
 
 extension Prototype {
-    /// Proves what the interpreter relies on without looking: every register lies in the frame, every constant, captured
-    /// variable, function and jump target exists, and no instruction is the last one but a return. A compiler that errs stops
-    /// here, not in the middle of foreign memory.
+    /// Verifies what the interpreter assumes without checking: every register is in the frame; every constant, captured variable,
+    /// function and jump target exists; and the last instruction is a return. A compiler bug then crashes here instead of
+    /// corrupting memory.
     func verify() {
         let count = Int(fields.pointee.codeCount)
         check(count > 0 && fields.pointee.code[count - 1].operation == .returnNone, "a function ends with a return")

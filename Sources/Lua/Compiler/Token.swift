@@ -3,12 +3,12 @@ enum Token: UInt8 {
     // The reserved words, in the order of `Token.words`.
     case and, `break`, `do`, `else`, elseif, end, `false`, `for`, function, `if`, `in`, local, `nil`, not, or, `repeat`, `return`
     case then, `true`, until, `while`
-    // Signs of more than one character.
+    // Multi-character operators.
     case concat, dots, equal, greaterEqual, lessEqual, notEqual
     // Tokens with a value.
     case number, name, string
     case endOfSource
-    // Signs of one character that the language has.
+    // Single-character operators and punctuation.
     case plus, minus, times, divide, modulo, power, length, less, greater, assign
     case openParenthesis, closeParenthesis, openBrace, closeBrace, openBracket, closeBracket
     case semicolon, colon, comma, dot
@@ -55,7 +55,7 @@ enum Token: UInt8 {
     }
 }
 
-/// Why a source text is no program: the whole message, position included.
+/// A compile error, with its complete message including the position.
 struct SyntaxError: Error {
     let message: [UInt8]
     /// The compiler ran into a limit of the run.

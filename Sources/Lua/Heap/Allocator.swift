@@ -1,11 +1,11 @@
 import Base
 
-/// Memory in sizes that are multiples of 16 bytes, from blocks that are given back all at once.
+/// Allocates memory in multiples of 16 bytes, from blocks that are freed all at once.
 ///
-/// Counts what is in use by the rounded sizes, never by what the system's allocator takes, so that a limit is reached at the same
+/// It accounts for usage by the rounded sizes, never by what the system allocator uses, so a limit is reached at the same
 /// instruction on every machine.
 struct Allocator {
-    /// Above this size a piece has an allocation of its own.
+    /// Larger allocations go to the system allocator.
     static let smallMax = 1024
     static let blockBytes = 1 << 16
     /// Blocks that `reset` keeps for the next run.
@@ -15,19 +15,18 @@ struct Allocator {
     var used = 0
     /// Bytes in use at which the next collection is due.
     var collectAt = Int.max
-    /// Instructions that the run may make until it looks whether there is something else to do. Far below zero when that is a
-    /// collection.
+    /// The instructions left before the interpreter checks for other work. Far below zero when a garbage collection is due.
     var budget = 0
-    /// What a collection that is due takes from the budget until it begins.
+    /// Subtracted from `budget` while a collection is due, to force that check.
     static let collectionDue = 1 << 62
-    /// For each size (in units of 16 bytes) the first free piece, which holds the address of the next one.
+    /// A free list for each size, in units of 16 bytes. Each free allocation holds the address of the next.
     private let free: UnsafeMutablePointer<UnsafeMutableRawPointer?>
     /// What is left of the newest block.
     private var rest: UnsafeMutableRawPointer
     private var restEnd: UnsafeMutableRawPointer
     private var blocks: [UnsafeMutableRawPointer] = []
     private var blocksInUse = 0
-    /// Large pieces are a ring: each is preceded by the addresses of the next and the previous one.
+    /// Large allocations form a doubly linked ring; each is preceded by its links.
     private let ring: UnsafeMutablePointer<Link>
 
     private struct Link {
@@ -96,7 +95,7 @@ struct Allocator {
         return start + 16
     }
 
-    /// Takes back a piece that `allocate(bytes)` returned.
+    /// Frees memory that `allocate(bytes)` returned.
     @inline(__always)
     mutating func deallocate(_ piece: UnsafeMutableRawPointer, _ bytes: Int) {
         let size = Allocator.rounded(bytes)
@@ -117,7 +116,7 @@ struct Allocator {
         link.deallocate()
     }
 
-    /// Takes back everything.
+    /// Frees all allocations.
     mutating func reset() {
         while ring.pointee.next != ring { deallocateLarge(UnsafeMutableRawPointer(ring.pointee.next) + 16) }
         free.update(repeating: nil, count: Allocator.smallMax / 16 + 1)
@@ -128,7 +127,7 @@ struct Allocator {
         used = 0
     }
 
-    /// Takes back everything, for good.
+    /// Frees all allocations and the allocator's own memory.
     mutating func destroy() {
         reset()
         for block in blocks { block.deallocate() }

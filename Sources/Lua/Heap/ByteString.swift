@@ -10,7 +10,7 @@ package struct ByteString: BitwiseCopyable {
     @inline(__always)
     init(_ object: UnsafeMutableRawPointer) { self.object = object }
 
-    /// Behind the header of the object: hash (0 until it is asked for), number of bytes, the bytes.
+    /// After the object header: the hash (0 until computed), the length, the bytes.
     static let hashOffset = 16
     static let countOffset = 20
     static let bytesOffset = 24
@@ -39,7 +39,7 @@ package struct ByteString: BitwiseCopyable {
     @inline(never)
     func hasBytes(of other: ByteString, _ heap: Heap) -> Bool {
         if count != other.count { return false }
-        // Before the hashes: whether an old string has one depends on what ran before on the same node.
+        // Charge before comparing hashes: whether an old string has one depends on what ran earlier on this node.
         heap.charge(bytes: count)
         let mine = storedHash
         let theirs = other.storedHash

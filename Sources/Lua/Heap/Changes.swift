@@ -1,11 +1,11 @@
 import Base
 
-/// What a run changed in an object that is older than itself, as it was before.
+/// An undo record for a change to an *old* object, one that was created before the run.
 ///
-/// At the end of a run everything that it made is dropped at once and every change is taken back. So each run finds the same
-/// state, whatever ran before it on the same node, and nothing old ever refers to something dropped.
+/// At the end of a run, all objects that it created are dropped at once and every change is undone. So each run starts from the
+/// same state, whatever ran before it on this node, and no old object refers to a dropped one.
 enum Change {
-    /// The whole table. From the first change on it has parts of its own in the run's memory.
+    /// A whole table. At its first change, its array and hash parts are copied into the run's memory.
     case table(Table, TableObject)
     /// One value inside an object.
     case value(UnsafeMutableRawPointer, UnsafeMutablePointer<Value>, Value)
@@ -19,7 +19,7 @@ extension Heap {
         object.assumingMemoryBound(to: ObjectHeader.self)
     }
 
-    /// To be called before a value inside an object is overwritten that is no table.
+    /// Call before overwriting a value in an object other than a table.
     @inline(__always)
     func willChange(_ place: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
         if Heap.header(object).pointee.flags.contains(.old) { noteChange(place, of: object) }
@@ -27,7 +27,7 @@ extension Heap {
 
     @inline(never)
     private func noteChange(_ place: UnsafeMutablePointer<Value>, of object: UnsafeMutableRawPointer) {
-        // Notes don't count as the run's memory, so a loop must not add one for each assignment.
+        // Undo records don't count towards the run's memory, so a loop must not add one per assignment.
         let header = Heap.header(object)
         if header.pointee.flags.contains(.noted) { return }
         if header.pointee.kind == .captured { header.pointee.flags.insert(.noted) }
@@ -54,7 +54,7 @@ extension Table {
         noteChange(heap)
     }
 
-    /// Gives an old table parts of the run's own, which may be changed.
+    /// Copies an old table's parts into the run's memory, so that they can be changed.
     func noteChange(_ heap: Heap) {
         let old = fields.pointee
         if !old.header.flags.contains(.old) { return }
@@ -87,7 +87,7 @@ extension Table {
 }
 
 extension Heap {
-    /// Lets a collection begin between the next two instructions.
+    /// Requests a garbage collection before the next instruction.
     func requestCollection() {
         if state.pointee.allocator.collectAt != .max { state.pointee.allocator.requestCollection() }
     }

@@ -19,11 +19,11 @@ struct Closure {
     }
 }
 
-/// A variable that closures share: at first it lives in a register, and when its scope ends, here.
+/// An upvalue: a variable that closures share. It lives in a register until its scope ends, and then here.
 struct CapturedVariable {
     var header: ObjectHeader
     var place: UnsafeMutablePointer<Value>
-    /// The coroutine whose stack that is; what it holds stays while the variable does.
+    /// The coroutine whose stack holds the variable. The variable keeps that coroutine alive.
     var thread: UnsafeMutablePointer<Thread>?
     /// The value, when it lives here; else the address of the next variable that lives further down in the same stack.
     var value: Value

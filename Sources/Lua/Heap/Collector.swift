@@ -1,21 +1,21 @@
 import Base
 
-/// Finds what a run can't reach any more, and frees it: mark and sweep.
+/// The mark-and-sweep garbage collector.
 ///
-/// The script stands still meanwhile, so no write needs a barrier; but the host doesn't have to: a collection is made in steps,
-/// and between two of them the run may be paused. Only objects of the run are looked at. Older ones refer to nothing younger, but
-/// for those that the run changed (`HeapState.changes`).
+/// The script is stopped during a collection, so no write barrier is needed. The host is not: a collection runs in steps, and the
+/// run may be paused between them. Only the run's own objects are traced. Old objects never refer to newer ones, except those
+/// that the run changed (`HeapState.changes`).
 struct Collector {
     enum Phase {
         case idle, marking, sweeping
     }
 
     var phase = Phase.idle
-    /// Objects that are reached, whose references aren't followed yet.
+    /// Marked objects whose references have not been traced yet.
     var pending: [UnsafeMutableRawPointer] = []
-    /// Tables whose entries don't keep their keys or values.
+    /// Weak tables.
     var weak: [Table] = []
-    /// Where the address of the next object to look at lies.
+    /// The link to the next object to sweep.
     var sweepPlace: UnsafeMutablePointer<UnsafeMutableRawPointer?>?
 }
 
@@ -50,7 +50,7 @@ extension Heap {
         }
     }
 
-    /// Goes on with the collection for about so many objects. Returns how many are left of them, or nil when it isn't finished.
+    /// Continues the collection for about `steps` objects. Returns the unused steps, or nil if the collection is not finished.
     func collect(_ steps: Int) -> Int? {
         var steps = steps
         while state.pointee.collector.phase == .marking {
@@ -77,7 +77,7 @@ extension Heap {
         scheduleCollection()
     }
 
-    /// The next collection is due when as much again is in use, and in time before the limit.
+    /// Schedules the next collection for when memory use has doubled, or earlier if it would reach the limit.
     func scheduleCollection() {
         let live = used
         let next = min(max(live * 2, live + Heap.collectAtLeast), max(state.pointee.limits.bytesMax, live + 1024))
@@ -129,7 +129,7 @@ extension Heap {
                 if !keepsKeys || !keepsValues { state.pointee.collector.weak.append(table) }
             }
         }
-        // Strings are values, not objects that anybody could miss: they stay in weak tables.
+        // Strings are values, so they are never removed from weak tables.
         for place in 0..<Int(fields.arrayCapacity) where keepsValues || fields.array[place].isString { mark(fields.array[place]) }
         for place in 0..<Int(fields.entryCount) {
             // A key without value is marked, too: lookups still compare with it.
@@ -166,7 +166,7 @@ extension Heap {
 
     // MARK: sweeping
 
-    /// Looks at the next objects, frees those without mark and takes the mark from the others. Returns whether that was all.
+    /// Sweeps up to `count` objects: frees unmarked ones and unmarks the rest. Returns true at the end of the list.
     private func sweep(_ count: Int) -> Bool {
         withUnsafeMutablePointer(to: &state.pointee.objects) { first in
             var place = state.pointee.collector.sweepPlace ?? first

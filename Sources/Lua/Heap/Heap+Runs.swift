@@ -1,8 +1,8 @@
 import Base
 
-/// What lasts, and what goes with the run that made it.
+/// Object lifetimes: lasting objects, and objects that are dropped with the run that created them.
 extension Heap {
-    /// A string that lasts, and that names in programs share.
+    /// A lasting, interned string that names in scripts can share.
     func makeName(_ bytes: ByteView) -> ByteString {
         let hash = hash(of: bytes)
         if let known = state.pointee.names.find(bytes, hash: hash) { return known }
@@ -34,7 +34,7 @@ extension Heap {
         scheduleCollection()
     }
 
-    /// Drops everything that the run made, and takes back what it changed.
+    /// Drops everything that the run created, and undoes its changes.
     func endRun() {
         if !state.pointee.changes.isEmpty { restoreChanges(freesParts: false) }
         for index in 0..<state.pointee.declared.count { state.pointee.declared[index].pointee = .nil }
@@ -56,9 +56,9 @@ extension Heap {
         }
     }
 
-    // MARK: what lasts
+    // MARK: lasting objects
 
-    /// From here on objects may last. Returns the memory in use.
+    /// From here on, new objects may outlive the run. Returns the memory in use.
     func beginLasting() -> Int {
         check(state.pointee.objects == nil, "what was made before is settled")
         state.pointee.usedBefore = state.pointee.allocator.used
@@ -66,7 +66,7 @@ extension Heap {
         return state.pointee.usedBefore
     }
 
-    /// Makes the newest objects old ones, which no collection looks at. Returns the first of their list.
+    /// Marks the new objects as old, so that the collector ignores them. Returns the head of their list.
     func settle() -> UnsafeMutableRawPointer? {
         let first = state.pointee.objects
         var object = first
@@ -81,7 +81,7 @@ extension Heap {
         return first
     }
 
-    /// Frees a list of objects that lasted.
+    /// Frees a list of lasting objects.
     func free(all objects: UnsafeMutableRawPointer?) {
         var object = objects
         while let current = object {

@@ -18,42 +18,42 @@ enum ObjectKind: UInt8 {
 
 struct ObjectFlags: OptionSet {
     let rawValue: UInt8
-    /// Reached by the collection that is under way.
+    /// Reached by the collection in progress.
     static let marked = ObjectFlags(rawValue: 1)
-    /// Made before this run: a run that changes it notes first what was there.
+    /// Created before this run. A run that changes it first saves the old value.
     static let old = ObjectFlags(rawValue: 2)
     /// Scripts may not write to the table.
     static let readOnly = ObjectFlags(rawValue: 4)
-    /// An old captured variable whose first value this run has noted.
+    /// An old captured variable whose original value this run has saved.
     static let noted = ObjectFlags(rawValue: 8)
-    /// A collection has nothing to do with the object any more.
+    /// The collector does not need to trace the object.
     static let settled: ObjectFlags = [.marked, .old]
-    /// A write needs more than a store.
+    /// A write needs a check or an undo record.
     static let guarded: ObjectFlags = [.old, .readOnly]
 }
 
-/// What the heap knows; stands behind a constant pointer so that no access to it counts references or is checked for exclusivity.
+/// The heap's state. It is stored behind a constant pointer, so accesses need no reference counting or exclusivity checks.
 struct HeapState {
     var allocator = Allocator()
-    /// Of what was made outside of runs while a run is under way, and the other way round.
+    /// The inactive allocator: the lasting one during a run, and the run's one otherwise.
     var otherAllocator = Allocator()
     /// The newest object of the run.
     var objects: UnsafeMutableRawPointer?
     /// Bytes that were in use when the run began.
     var usedBefore = 0
-    /// Instructions of the run that aren't part of the budget under way.
+    /// The run's remaining instructions, excluding `Allocator.budget`.
     var instructionsLeft = 0
     var collector = Collector()
     var limits: Limits
-    /// Of the hashes of strings. No order that a script sees depends on it.
+    /// The seed for string hashes. No order that a script sees depends on it.
     let seed: UInt64
-    /// The identity that the next object gets that is asked for one.
+    /// The next identity to assign.
     var nextIdentity: UInt32 = 1
     /// What the run changed in old objects.
     var changes: [Change] = []
-    /// Global variables that each run sets, and that are nil between two.
+    /// Global variables that each run sets, and that are nil between runs.
     var declared: [UnsafeMutablePointer<Value>] = []
-    /// The buckets of every table without hash part: one that is empty.
+    /// A single empty bucket, shared by all tables without a hash part.
     let emptyBuckets: UnsafeMutablePointer<UInt32>
     /// Strings that the library has: names in programs are these objects.
     var names = StringPool()
@@ -70,7 +70,7 @@ package struct Heap: BitwiseCopyable {
         let emptyBuckets = UnsafeMutablePointer<UInt32>.allocate(capacity: 1)
         emptyBuckets.initialize(to: Entry.none)
         state = .allocate(capacity: 1)
-        // The empty string is no object of the heap, and never freed by it.
+        // The empty string is allocated outside the heap, which never frees it.
         let empty = UnsafeMutableRawPointer.allocate(byteCount: 32, alignment: 16)
         empty.initializeMemory(as: ObjectHeader.self, to: ObjectHeader(next: nil, kind: .string, flags: .old))
         empty.storeBytes(of: 0, toByteOffset: ByteString.hashOffset, as: UInt64.self)
@@ -108,7 +108,7 @@ package struct Heap: BitwiseCopyable {
         return ByteString(object)
     }
 
-    /// A string with a copy of the bytes, whose making counts.
+    /// A string with a copy of the bytes. The copy is charged as instructions.
     package func makeString(_ bytes: ByteView) -> ByteString {
         charge(bytes: bytes.count)
         let string = makeString(count: bytes.count)
@@ -145,25 +145,26 @@ package struct Heap: BitwiseCopyable {
     /// Whether the run has more memory in use than it may reach between two collections.
     var isFull: Bool { used > state.pointee.limits.bytesMax + state.pointee.limits.stringBytesMax }
 
-    /// Instructions that the run has left. A collection that is due doesn't count.
+    /// The run's remaining instructions, ignoring the `collectionDue` offset.
     var instructionsLeft: Int {
         let budget = state.pointee.allocator.budget
         return state.pointee.instructionsLeft + budget + (budget < -Allocator.collectionDue / 2 ? Allocator.collectionDue : 0)
     }
 
-    /// Counts work on so many bytes as instructions of the run. Where it has none left, it ends behind the instruction under way.
+    /// Charges work on this many bytes as instructions. If none are left, the run ends after the current instruction.
     @inline(__always)
     func charge(bytes: Int) { if bytes >= 64 { state.pointee.allocator.budget -= bytes >> 4 } }
 
-    /// Counts work as so many instructions of the run.
+    /// Charges this many instructions.
     @inline(__always)
     func charge(steps: Int) { state.pointee.allocator.budget -= steps }
 
-    /// Counts values that are copied from one place of a stack to another: there may be thousands in one instruction.
+    /// Charges for values copied within a stack, since one instruction may copy thousands.
     @inline(__always)
     func charge(values: Int) { if values >= 16 { state.pointee.allocator.budget -= values >> 2 } }
 
-    /// Throws where the run hasn't so many instructions left. What it had is used up then, and no more: the work isn't done.
+    /// Throws unless the run has this many instructions left. In that case it charges only the remainder, because the work is not
+    /// done.
     @inline(never)
     func requireInstructions(_ steps: Int) throws(Failure) {
         let left = instructionsLeft
@@ -172,19 +173,19 @@ package struct Heap: BitwiseCopyable {
         throw .limit(.instructions)
     }
 
-    /// Throws where the run has no instructions left: for native functions that go on after work that was counted.
+    /// Throws if the run has no instructions left. For native functions that continue after charged work.
     @inline(__always)
     func requireInstructions() throws(Failure) {
         if state.pointee.allocator.budget < 0 && instructionsLeft < 0 { throw .limit(.instructions) }
     }
 
-    /// Whether a native function has counted so much since the run had `left` instructions that it should let the machine pause.
+    /// Whether a native function has charged so much since `instructionsLeft` was `left` that it should let the machine pause.
     func isTurnOver(since left: Int) -> Bool { left - instructionsLeft > StringLibrary.stepsPerTurn }
 
     /// Throws unless a string of `bytes` bytes is allowed and there is memory for it. To be called before anything is built that
     /// is much larger than what it is built from.
     ///
-    /// What is in use may be garbage, as nothing is collected here: so there is room for one more string than the limit allows.
+    /// No collection can run here, and memory in use may be garbage. So the limit is extended by the size of one string.
     package func requireRoom(forString bytes: Int) throws(Failure) {
         let limits = state.pointee.limits
         if bytes > limits.stringBytesMax { throw .message("string length overflow") }

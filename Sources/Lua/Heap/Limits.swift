@@ -1,20 +1,20 @@
-/// What a run may take. Part of the replicated parameters: with other limits another run would fail.
+/// Resource limits for one script run. They are replicated, because with different limits a script could fail on only some nodes.
 package struct Limits: Sendable {
-    /// Instructions, about: a jump back counts as the instructions that it repeats.
+    /// The approximate instruction limit. A backward jump is charged the instructions that it repeats.
     package var instructionsMax = 1_000_000_000
     /// Bytes of objects that are reachable, or were a moment ago.
     package var bytesMax = 256 << 20
     /// Bytes of one string.
     package var stringBytesMax = 128 << 20
-    /// Calls inside one another, in each coroutine.
+    /// The maximum call depth in each coroutine.
     package var callDepthMax = 16_384
-    /// Coroutines that resume one another.
+    /// The maximum nesting of coroutines.
     package var coroutineDepthMax = 200
     /// Bytes of a source text.
     package var sourceBytesMax = 16 << 20
     /// Numbers in a source text with more than 19 digits, or whose last digit stands for a power of ten beyond ±19.
     package var longNumbersMax = Int.max
-    /// Bytes of a format of `struct`, which is gone through without a pause.
+    /// The maximum length of a `struct` format, which is processed without a pause.
     package var formatBytesMax = Int.max
     /// Whether `table.insert`, `remove` and `sort` count their worst cases and can pause in them. That changes instruction counts, so it is off for
     /// log entries from before cluster version 4.

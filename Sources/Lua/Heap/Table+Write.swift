@@ -9,11 +9,11 @@ extension Heap {
 
     /// A new table with an array of exactly this length.
     func makeTable(arrayCapacity: Int, entries: Int) -> Table {
-        // To make one, fill it and free it takes as long as so many instructions.
+        // Creating, filling and freeing a table costs about this many instructions.
         state.pointee.allocator.budget -= 100
         let object = makeObject(.table, bytes: MemoryLayout<TableObject>.size)
         let fields = object.assumingMemoryBound(to: TableObject.self)
-        // The header stands already.
+        // `makeObject` has initialized the header.
         fields.pointee.metatable = nil
         fields.pointee.array = UnsafeMutableRawPointer(state.pointee.emptyBuckets).assumingMemoryBound(to: Value.self)
         fields.pointee.arrayCapacity = 0
@@ -30,13 +30,13 @@ extension Heap {
 }
 
 extension Table {
-    /// Most keys that lie in the array, as in Lua 5.1.
+    /// The maximum size of the array part, as in Lua 5.1.
     static let capacityMax = 1 << 26
 
     /// The next power of two.
     static func roundedUp(_ count: Int) -> Int { count <= 1 ? 1 : 1 << (Int.bitWidth - (count - 1).leadingZeroBitCount) }
 
-    /// Whether the table has room for entries at all.
+    /// Whether the table has a hash part.
     @inline(__always)
     private func hasEntries(_ heap: Heap) -> Bool { fields.pointee.buckets != heap.state.pointee.emptyBuckets }
 
@@ -52,8 +52,8 @@ extension Table {
         fields.pointee.arrayCapacity = UInt32(capacity)
     }
 
-    /// Gives the table, which has none, room for at least `wanted` entries. Lua would have as many as the next power of two;
-    /// there may be some more here for keys that come while others go.
+    /// Allocates the hash part, for at least `wanted` entries. Lua would use the next power of two; `room` adds slack for
+    /// workloads that add and remove keys.
     fileprivate func makeEntries(_ wanted: Int, room: Int, _ heap: Heap) {
         let capacity = max(4, Table.roundedUp(wanted + room))
         check(capacity <= 1 << 31, "a table has a bounded number of entries")
@@ -66,7 +66,7 @@ extension Table {
         fields.pointee.bucketMask = UInt32(capacity - 1)
     }
 
-    /// Gives back the memory of both parts.
+    /// Frees the array and hash parts.
     func dropParts(_ heap: Heap) {
         if fields.pointee.arrayCapacity > 0 {
             heap.state.pointee.allocator.deallocate(fields.pointee.array, Int(fields.pointee.arrayCapacity) * 8)
@@ -75,7 +75,7 @@ extension Table {
         if capacity > 0 { heap.state.pointee.allocator.deallocate(fields.pointee.entries, Table.entryBytes(capacity)) }
     }
 
-    /// Bytes of so many entries with their buckets.
+    /// The size of this many entries with their buckets.
     static func entryBytes(_ capacity: Int) -> Int { capacity * (MemoryLayout<Entry>.stride + 4) }
 
     /// Sets a key without metamethods. Throws for the keys nil and NaN, and where scripts may not write.
@@ -109,25 +109,25 @@ extension Table {
         try set(Value(key), value, heap)
     }
 
-    /// Sets the keys behind `start` to values, in a table that isn't guarded.
+    /// Sets the `count` integer keys after `start`. The table must not be guarded.
     func append(from values: UnsafeMutablePointer<Value>, count: Int, behind start: Int, _ heap: Heap) {
         if start + count > Int(fields.pointee.arrayCapacity) { resizeArray(start + count, heap) }
         for index in 0..<count { fields.pointee.array[start + index] = values[index] }
     }
 
-    /// Sets a key that does not lie in the array, is neither nil nor NaN, and is no negative zero; the table isn't guarded.
+    /// Sets a key in the hash part. The key must not be nil, NaN or -0, and the table must not be guarded.
     func put(_ key: Value, _ value: Value, _ heap: Heap) {
         if let entry = entry(ofAny: key, heap) {
             if entry.pointee.value.isNil { fields.pointee.header.absentEvents = 0 }
             entry.pointee.value = value
             return
         }
-        // Lua makes room for a key that becomes nil, too. For numbers that decides how long the array is.
+        // Lua allocates an entry even for a nil value. For numeric keys that affects the size of the array.
         if value.isNil && !key.isNumber { return }
         fields.pointee.header.absentEvents = 0
         if fields.pointee.entryCount >= fields.pointee.entryLimit && needsRoom(heap) {
             rehash(with: key, heap)
-            // The key may belong into the array now.
+            // After the rehash, the key may belong in the array.
             let place = key.isNumber ? arrayPlace(key.asNumber) : -1
             if place >= 0 {
                 fields.pointee.array[place] = value
@@ -181,7 +181,7 @@ extension Table {
         }
     }
 
-    /// Makes room for one more key: anew sized array and entries, without the keys that lost their values.
+    /// Makes room for one more key by resizing both parts, and drops keys whose value is nil.
     ///
     /// The array becomes the largest power of two of which more than half would be in use (Ierusalimschy, de Figueiredo and
     /// Celes, The Implementation of Lua 5.0, section 4).
@@ -213,12 +213,12 @@ extension Table {
             octave += 1
         }
         let (capacity, used) = Table.bestArray(inEachOctave)
-        // Who adds and removes keys in turn would do this often, and must not get it for nothing.
+        // Charge for this, because a script that alternately adds and removes keys triggers it often.
         heap.state.pointee.allocator.budget -= (oldCapacity + Int(fields.pointee.entryCount)) / 16
         rebuild(array: capacity, entries: live - used, heap)
     }
 
-    /// Keys 1; 2; 3 and 4; 5 to 8; …
+    /// The power-of-two range of a key: 1; 2; 3 and 4; 5 to 8; …
     private static func octave(_ key: Int) -> Int { key == 1 ? 0 : Int.bitWidth - (key - 1).leadingZeroBitCount }
 
     /// The largest array of which more than half is in use, and how much of it.
@@ -241,7 +241,7 @@ extension Table {
             fields.pointee.array.update(from: old.array, count: min(capacity, Int(old.arrayCapacity)))
         }
         if entries > 0 {
-            // Some room more than needed: else a key that comes for each that goes would cost a rebuild each time.
+            // Leave slack; otherwise alternately adding and removing a key would rebuild the table each time.
             makeEntries(entries, room: entries / 4, heap)
         } else {
             fields.pointee.entries = UnsafeMutableRawPointer(heap.state.pointee.emptyBuckets).assumingMemoryBound(to: Entry.self)

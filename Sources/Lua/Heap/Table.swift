@@ -3,8 +3,8 @@ import Base
 /// A Lua table: an array for the keys 1, 2, 3…, and entries in the order in which their keys were first set.
 ///
 /// The order of `pairs` is that order, so it depends neither on addresses nor on the seed of the hashes. Buckets hold the number
-/// of an entry; entries of one bucket are chained. A key whose value became nil keeps its entry until the table grows, as a
-/// traversal may stand on it.
+/// of an entry; entries of one bucket are chained. A key whose value became nil keeps its entry until the table grows, because a
+/// traversal may be positioned on it.
 ///
 /// Which keys lie in the array is decided as in Lua 5.1, and at the same moments: where an array has holes, `#` depends on it.
 package struct Table: BitwiseCopyable {
@@ -46,7 +46,7 @@ package struct Table: BitwiseCopyable {
         return getEntry(number: key)
     }
 
-    /// Fills the array of a new table that was made with room for the key.
+    /// Sets an array element of a new table, whose capacity must include the key.
     @inline(__always)
     package func fill(_ key: Int, _ value: Value) {
         check(key >= 1 && key <= Int(fields.pointee.arrayCapacity), "an array is filled as far as it was made")
@@ -89,7 +89,7 @@ package struct Table: BitwiseCopyable {
         return nil
     }
 
-    /// The entry of a key that is no string. A number is given as `Value(_:)` makes it, without a negative zero.
+    /// The entry of a non-string key. A number must be normalized by `Value(_:)` and must not be -0.
     func entry(of key: Value, hash: UInt32) -> UnsafeMutablePointer<Entry>? {
         var place = fields.pointee.buckets[Int(hash & fields.pointee.bucketMask)]
         while place != Entry.none {
@@ -104,7 +104,7 @@ package struct Table: BitwiseCopyable {
         key.isString ? entry(of: ByteString(key.address), heap) : entry(of: key, hash: Table.hash(key))
     }
 
-    /// The hash of a key that is no string. Of an object it is made from the address: only the chains depend on it.
+    /// The hash of a non-string key. An object's hash comes from its address, which affects only the bucket chains.
     @inline(__always)
     static func hash(_ key: Value) -> UInt32 {
         // A small integer has only high bits set, and a product's low bits depend only on the factors' low bits.
@@ -117,7 +117,7 @@ package struct Table: BitwiseCopyable {
         let capacity = Int(fields.pointee.arrayCapacity)
         let array = fields.pointee.array
         if capacity > 0 && array[capacity - 1].isNil {
-            // Of several borders the one that Lua 5.1 finds.
+            // If there are several borders, find the one that Lua 5.1 finds.
             var low = 0
             var high = capacity
             while high - low > 1 {
@@ -151,8 +151,8 @@ package struct Table: BitwiseCopyable {
     /// Whether scripts may not write to the table.
     package var isReadOnly: Bool { fields.pointee.header.flags.contains(.readOnly) }
 
-    /// The key and value behind a place of a traversal, which begins with 0 and ends with nil. Between two steps values may be
-    /// changed and removed, but no keys added.
+    /// The next key and value of a traversal, or nil at its end. `place` starts at 0. Between steps, values may be changed or
+    /// removed, but no keys may be added.
     package func next(_ place: inout Int) -> (key: Value, value: Value)? {
         let capacity = Int(fields.pointee.arrayCapacity)
         while place < capacity {
@@ -168,7 +168,7 @@ package struct Table: BitwiseCopyable {
         return nil
     }
 
-    /// As `next(_:)`, and counts what it passes: a table may have had more than it has.
+    /// Like `next(_:)`, but charges for skipped slots, of which a table that has shrunk may have many.
     @inline(__always)
     func next(_ place: inout Int, _ heap: Heap) -> (key: Value, value: Value)? {
         let before = place
@@ -177,7 +177,7 @@ package struct Table: BitwiseCopyable {
         return entry
     }
 
-    /// The place of a traversal behind a key, if it is what `hint` says.
+    /// The traversal position after `key`, if `hint` is that position.
     @inline(__always)
     func place(hint: Double, behind key: Value) -> Int? {
         let capacity = Int(fields.pointee.arrayCapacity)
@@ -187,7 +187,7 @@ package struct Table: BitwiseCopyable {
         return found.bits == key.bits ? place : nil
     }
 
-    /// The place of a traversal behind a key, or nil where the table never had the key.
+    /// The traversal position after `key`; nil if the table has no entry for it.
     func place(behind key: Value, _ heap: Heap) -> Int? {
         if key.isNil { return 0 }
         if key.isNumber {

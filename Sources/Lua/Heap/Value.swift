@@ -1,9 +1,9 @@
 /// Any Lua value, in eight bytes and without a reference count.
 ///
-/// A number is its IEEE 754 bits. Everything else lies in the space of the negative quiet NaNs that no processor makes by itself:
-/// 16 bits of tag, 48 of payload (an address in the heap). A value keeps nothing alive: it is valid as long as the heap's
-/// collector can reach its object. The collector runs between instructions only, so a native function may hold values during its
-/// call, but not from one call to the next.
+/// A number is its IEEE 754 bits. Everything else is NaN-boxed, in negative quiet NaNs that no CPU produces: 16 bits of tag, 48
+/// of payload (an address in the heap). A value keeps nothing alive: it is valid as long as the heap's collector can reach its
+/// object. The collector runs between instructions only, so a native function may hold values during its call, but not from one
+/// call to the next.
 package struct Value: Sendable, BitwiseCopyable {
     let bits: UInt64
 
@@ -29,7 +29,7 @@ package struct Value: Sendable, BitwiseCopyable {
         }
     }
 
-    /// The high 16 bits of what is no number.
+    /// The high 16 bits of a non-number.
     enum Tag {
         static let simple: UInt64 = 0xFFF9
         static let string: UInt64 = 0xFFFA
@@ -39,7 +39,7 @@ package struct Value: Sendable, BitwiseCopyable {
         static let thread: UInt64 = 0xFFFE
     }
 
-    /// The least bits that are no number.
+    /// The smallest bit pattern that is not a number.
     static let numbersEnd = Tag.simple << 48
 
     /// Lua's nil.
@@ -55,7 +55,7 @@ package struct Value: Sendable, BitwiseCopyable {
     static let dead = Value(bits: numbersEnd | 4)
     /// Says that a lookup needs a call first.
     static let undecided = Value(bits: numbersEnd | 5)
-    /// The least bits of what has an object.
+    /// The smallest bit pattern that refers to an object.
     static let objectsBegin = Tag.string << 48
 
     @inline(__always)
@@ -65,7 +65,7 @@ package struct Value: Sendable, BitwiseCopyable {
     @inline(__always)
     package init(_ number: Double) { bits = number == number ? number.bitPattern : 0x7FF8_0000_0000_0000 }
 
-    /// A number; above 2 to the 53rd the nearest that there is.
+    /// A number; above 2^53 the nearest double.
     @inline(__always)
     package init(_ number: Int) { bits = Double(number).bitPattern }
 
@@ -114,10 +114,10 @@ package struct Value: Sendable, BitwiseCopyable {
         UnsafeMutableRawPointer(bitPattern: UInt(bits & 0xFFFF_FFFF_FFFF)).unsafelyUnwrapped
     }
 
-    /// The number, where it is one; a string is none (`Call.number` converts).
+    /// The value if it is a number; strings are not converted (`Call.number` does that).
     package var number: Double? { isNumber ? asNumber : nil }
 
-    /// The string, where it is one; a number is none (`Call.string` converts).
+    /// The value if it is a string; numbers are not converted (`Call.string` does that).
     package var string: ByteString? { isString ? ByteString(address) : nil }
 
     /// The table, where it is one.

@@ -1,14 +1,14 @@
 import Base
 
-/// A string under construction. It stands in the memory of the run, whose limits hold while it grows.
+/// A string under construction. It uses the run's memory, so the run's limits apply as it grows.
 ///
-/// Who makes one ends it with `finish`, or with `free` where an error comes first.
+/// The caller must end it with `finish`, or with `free` after an error.
 struct TextBuilder {
     let heap: Heap
     private var start: UnsafeMutableRawPointer
     private(set) var count = 0
     private var capacity: Int
-    /// Whose bytes are used: a string that nobody has seen yet, so that the text can be kept while Lua code runs.
+    /// The backing storage, if it is a Lua string that no script has seen. That lets the text survive while Lua code runs.
     private var object: ByteString?
 
     /// An empty text. `isKept` where it will often be kept between two steps of a native function.
@@ -66,7 +66,7 @@ struct TextBuilder {
         let needed = count + more
         try heap.requireRoom(forString: needed)
         let larger = max(needed, min(capacity * 2, heap.state.pointee.limits.stringBytesMax))
-        // Whoever writes much comes by here again and again, and so the work of all that is written is counted.
+        // Any large output passes through here repeatedly, so this charges for all bytes written.
         heap.charge(bytes: larger)
         if object != nil {
             let string = heap.makeString(count: larger)
@@ -118,7 +118,7 @@ struct TextBuilder {
         count += times
     }
 
-    /// An integer in the order of bytes of the network.
+    /// Appends an integer in network byte order.
     mutating func append<Number: FixedWidthInteger & BitwiseCopyable>(bigEndian value: Number) throws(Failure) {
         if capacity - count < MemoryLayout<Number>.size { try grow(MemoryLayout<Number>.size) }
         start.storeBytes(of: value.bigEndian, toByteOffset: count, as: Number.self)

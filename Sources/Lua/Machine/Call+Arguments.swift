@@ -24,7 +24,7 @@ extension Call {
         self[index].isNil ? other : try number(index)
     }
 
-    /// A number without its fraction. What no `Int` holds is `Int.min`.
+    /// A number with its fraction dropped; `Int.min` if it is out of range.
     @inline(__always)
     package func integer(_ index: Int) throws(Failure) -> Int {
         let number = try number(index)
@@ -70,7 +70,7 @@ extension Call {
         return self[index]
     }
 
-    /// Any value, but there must be one: nil counts where it is written.
+    /// Any value, but the argument must be present. An explicit nil counts as present.
     package func any(_ index: Int) throws(Failure) -> Value {
         if index >= count { throw .argument(index, "value expected") }
         return self[index]

@@ -5,8 +5,8 @@ package typealias NativeFunction = @Sendable (inout Call) throws(Failure) -> Voi
 
 /// One call of a native function.
 ///
-/// A native function never runs Lua code itself: a run must be able to pause between any two instructions. It asks for it, by
-/// `run` or `finish`, and returns; see `run(_:_:step:)`. Values stay valid during the call.
+/// A native function never runs Lua code itself: a run must be able to pause between any two instructions. Instead it requests
+/// the call with `run` or `finish`, and returns; see `run(_:_:step:)`. Values stay valid during the call.
 package struct Call {
     let machine: Machine
     /// The native function itself.
@@ -15,7 +15,7 @@ package struct Call {
     var base: UnsafeMutablePointer<Value>
     /// Where the next value is pushed.
     var top: UnsafeMutablePointer<Value>
-    /// Behind the last value that there is room for.
+    /// The end of the stack's capacity.
     var limit: UnsafeMutablePointer<Value>
     /// Number of arguments.
     package let count: Int
@@ -27,9 +27,9 @@ package struct Call {
     package let answerCount: Int
     /// Where the results of the native function begin, from `base`.
     var firstResult: Int
-    /// What the machine is to do when the native function returns, other than to return.
+    /// The action that the native function requests from the machine, if it does not simply return.
     var request: Frame.Kind?
-    /// Where the value to be called lies, from `base`, with its arguments behind it.
+    /// The offset from `base` of the value to call. Its arguments follow it.
     var requestedPlace = 0
     /// The step that follows, or -1 where the results of the called function are those of the native one.
     var nextStep = 0
@@ -64,14 +64,14 @@ package struct Call {
     /// What the host gave the engine for its functions.
     package var host: AnyObject? { machine.state.pointee.host }
 
-    /// Counts work as so many instructions of the run. Throws where the run has none left.
+    /// Charges this many instructions. Throws if the run has too few left.
     package func charge(_ steps: Int) throws(Failure) {
         check(steps >= 0, "work is not taken back")
         if steps > heap.state.pointee.allocator.budget { try heap.requireInstructions(steps) }
         heap.charge(steps: steps)
     }
 
-    /// Has the run pause where it looks next, as if its budget had been smaller. Nothing is counted.
+    /// Makes the run pause at its next budget check, without charging any instructions.
     package func giveUpBudget() {
         let budget = heap.instructionsLeft - heap.state.pointee.instructionsLeft
         if budget < 0 { return }
@@ -113,7 +113,7 @@ package struct Call {
     ///
     /// The second time `step` is what is given here, the arguments are the same, what was pushed before is there as `kept(0)`,
     /// `kept(1)`…, and the results of the function as `answer(0)`, `answer(1)`…. What is pushed then begins anew. Nothing may be
-    /// pushed behind this call.
+    /// pushed after this call.
     package mutating func run(_ function: Value, _ arguments: [Value], step: Int) {
         check(step > 0, "the first step is the native function's own")
         request(.native, step)
@@ -135,17 +135,17 @@ package struct Call {
         for argument in arguments { push(argument) }
     }
 
-    /// Lets the run wait until the host goes on with it, and calls the native function then again with `step`, which is above 0.
-    /// What was pushed is kept.
+    /// Suspends the run until the host resumes it, then calls the native function again with `step`, which must be above 0.
+    /// Pushed values are kept.
     package mutating func wait(step: Int) {
         check(step > 0, "the first step is the native function's own")
         request(.pausing, step)
     }
 
-    /// Asks the machine for something. What belongs to it is pushed behind this.
+    /// Makes a request to the machine. Push its operands afterwards.
     mutating func request(_ kind: Frame.Kind, _ step: Int = 0) {
         check(request == nil, "a native function asks for one call at a time")
-        // What was kept and answered before isn't needed any more.
+        // The values kept and the results from the previous step are no longer needed.
         let pushed = top - base - firstResult
         (base + count).update(from: base + firstResult, count: pushed)
         top = base + count + pushed
@@ -168,7 +168,7 @@ package struct Call {
 
     // MARK: closures
 
-    /// This native function once more, as a value that has `captured` with it (an iterator with its state).
+    /// A new closure of this native function that captures `captured`, such as an iterator with its state.
     package func closure(capturing captured: [Value]) -> Value {
         let first = NativeClosure(function.address)
         return Value(heap.makeNative(first.number, captured).object, tag: Value.Tag.native)

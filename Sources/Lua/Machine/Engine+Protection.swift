@@ -1,8 +1,8 @@
 import Base
 
 extension Engine {
-    /// Protects global variables as Redis does: scripts can't change them, nor the tables of the library, and who reads one that
-    /// doesn't exist gets an error. `setGlobal` still works.
+    /// Protects global variables as Redis does: scripts can't change them, nor the tables of the library, and reading an
+    /// undefined one is an error. `setGlobal` still works.
     package func seal(_ globals: Table) {
         let metatable = heap.makeTable(entries: 1)
         let missing = makeFunction { call throws(Failure) in

@@ -1,14 +1,14 @@
 import Base
 
-/// A Lua machine with its libraries, made once and used for many runs, one after the other. Belongs to one thread at a time.
+/// A Lua machine with its libraries, created once and used for many consecutive runs. Only one thread may use it at a time.
 ///
-/// A run: `begin`, then `call` a function with values made in the meantime, `resume` until it isn't paused, read its results,
-/// `end`. At the end everything that the run made is gone, and everything that it changed in older objects is as before: each run
-/// finds the same state, on every node. What lasts is made between runs: compiled scripts, and libraries of functions
-/// (`beginLibrary`).
+/// A *run* is one execution of a script: call `begin`, then `call`, then `resume` until it is no longer paused, read the results,
+/// and call `end`. At the end, all objects that the run created are freed and its changes to older objects are undone. So every
+/// run starts from the same state, on every node. Lasting objects are created between runs: compiled scripts, and function
+/// libraries (`beginLibrary`).
 package final class Engine {
     let machine: Machine
-    /// What is under way.
+    /// What the engine is doing.
     private var activity = Activity.setup
 
     /// Whether there was no run yet.
@@ -28,9 +28,9 @@ package final class Engine {
         package let bytes: Int
     }
 
-    /// Why a source is no script: Lua's message, as `user_script:1: '=' expected near 'x'`.
+    /// A compile error, with Lua's message, such as `user_script:1: '=' expected near 'x'`.
     package struct CompileError: Error {
-        /// The bytes of the message; there may be any.
+        /// The message, which need not be valid UTF-8.
         package let message: [UInt8]
     }
 
@@ -38,8 +38,8 @@ package final class Engine {
     ///
     /// - Parameters:
     ///   - limits: what each run may take.
-    ///   - seed: of the hashes of strings. No result depends on it, but where two long strings collide the run counts more: it is the same on
-    ///     every node.
+    ///   - seed: the seed for string hashes. It must be the same on every node, because a collision between long strings is
+    ///     charged extra instructions.
     package init(limits: Limits = Limits(), seed: UInt64 = 0) {
         let heap = Heap(limits: limits, seed: seed)
         let names = UnsafeMutablePointer<ByteString>.allocate(capacity: Event.allCases.count)
@@ -52,7 +52,7 @@ package final class Engine {
             to: MachineState(
                 heap: heap, natives: .allocate(capacity: 64), nativeCapacity: 64, globals: heap.makeTable(), eventNames: names))
         machine = Machine(state: state)
-        // Functions may be tried before the first run.
+        // Set-up code may call functions before the first run.
         state.pointee.thread = heap.makeThread()
         state.pointee.main = state.pointee.thread
         heap.state.pointee.instructionsLeft = limits.instructionsMax
@@ -287,17 +287,17 @@ package final class Engine {
         }
     }
 
-    /// How a run stands.
+    /// The state of a run.
     package enum Progress {
-        /// It goes on with the next `resume`.
+        /// The next `resume` continues the run.
         case paused
-        /// A native function asked for it (`Call.wait`), and goes on with the next `resume`.
+        /// A native function called `Call.wait`. The next `resume` continues it.
         case waiting
         /// The function returned these values; they are valid until the end of the run, or until it calls another function.
         case finished(Results)
-        /// An error that nobody caught: any value.
+        /// An uncaught error, which may be any value.
         case failed(Value)
-        /// The run took more than it may.
+        /// The run exceeded a limit.
         case exceeded(Failure.Limit)
     }
 
@@ -311,12 +311,12 @@ package final class Engine {
     /// Where the error arose, after `Progress.failed`: in the newest Lua function, which may have called a native one that threw.
     package var failurePosition: Position? { machine.state.pointee.failurePosition }
 
-    /// Whether a collection has begun and is not finished. The run goes on with it first.
+    /// Whether a garbage collection is in progress. The run finishes it before continuing.
     package var isCollecting: Bool { heap.state.pointee.collector.phase != .idle }
 
-    /// Goes on with the run for about `budget` instructions: up to where it looks for the first time with more than those behind it.
+    /// Continues the run for about `budget` instructions: until the first budget check after that many.
     ///
-    /// - Parameter budget: below 0 for a run that is further than that: it goes on with a collection, and stays where it is.
+    /// - Parameter budget: negative if the run has already gone further. It then only continues its garbage collection.
     package func resume(budget: Int) -> Progress {
         let state = machine.state
         check(budget >= 0 || isCollecting, "a run does not go back")
@@ -339,8 +339,8 @@ package final class Engine {
         }
     }
 
-    /// Moves instructions from what the run has left to its budget. A collection that is due stays so, and what the run has taken beyond its
-    /// limit stays taken: it ends behind the collection that is under way.
+    /// Moves instructions from the run's remainder to its budget. A due collection stays due. An overdraft beyond the limit also
+    /// stays, so the run ends after the collection in progress.
     private func grant(_ budget: Int) {
         let left = heap.instructionsLeft
         let due = heap.state.pointee.allocator.budget < -Allocator.collectionDue / 2 ? Allocator.collectionDue : 0
@@ -352,7 +352,7 @@ package final class Engine {
     /// Instructions that the run took until now.
     package var instructionsUsed: Int { heap.state.pointee.limits.instructionsMax - heap.instructionsLeft }
 
-    /// Bytes that the run has in use, garbage with it.
+    /// The run's memory use, including garbage.
     package var bytesUsed: Int { heap.used }
 
     /// Ends a run, finished or not.

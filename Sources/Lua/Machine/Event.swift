@@ -1,6 +1,6 @@
 /// What a metamethod is called for.
 enum Event: UInt8, CaseIterable {
-    // The first sixteen are looked for often: a metatable remembers which of them it hasn't.
+    // The first sixteen are looked up often, so a metatable caches which of them it lacks.
     case index, newIndex, equal, length, call, less, lessEqual, concat
     case add, subtract, multiply, divide, modulo, power, negate, mode
     case tostring, metatable

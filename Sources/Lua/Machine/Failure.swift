@@ -7,11 +7,11 @@ package enum Failure: Error {
     /// An error of the machine itself: it has a position where an instruction made it, and none in a native function ("table
     /// index is nil").
     case machine(StaticString)
-    /// A text that is made for the occasion (`Heap.makeString`).
+    /// A message built at run time (`Heap.makeString`).
     case text(Value)
     /// Something is wrong with an argument, counted from 0: "user_script:3: bad argument #1 to 'rep' (text)".
     case argument(Int, StaticString)
-    /// As `argument`, with a text that is made for the occasion.
+    /// Like `argument`, with a message built at run time.
     case argumentText(Int, Value)
     /// An argument has another type than expected: "… (number expected, got no value)".
     case argumentType(Int, expected: StaticString)

@@ -1,20 +1,20 @@
 import Base
 
-/// What is to be done before the interpreter goes on. Every step returns the next one instead of calling it, so that native
-/// functions, handlers and coroutines that call one another take none of the process's stack.
+/// The next action before the interpreter continues (a trampoline). Every step returns the next one instead of calling it, so
+/// that native functions, handlers and coroutines that call one another use no native stack.
 enum Next {
-    /// The interpreter goes on with the newest frame, or stops where there is an outcome.
+    /// Continue interpreting the newest frame, or stop if there is an outcome.
     case go
-    /// The value here is called with so many arguments behind it.
+    /// Call the value at this address with this many arguments, which follow it.
     case call(UnsafeMutablePointer<Value>, Int, Frame.Destination)
-    /// A native function goes on.
+    /// Resume a native function.
     case step(Frame, answers: Int)
     case fail(Failure)
     case raise(Value)
 }
 
 extension Frame {
-    /// What becomes of results.
+    /// Where a call's results go.
     struct Destination {
         var wanted: Int32
         var continuation: Continuation
@@ -37,7 +37,7 @@ extension Frame {
 }
 
 extension Machine {
-    /// Does all that is to be done until the interpreter can go on.
+    /// Performs actions until the interpreter can continue.
     func perform(_ first: Next) {
         var next = first
         while true {
@@ -91,7 +91,7 @@ extension Machine {
         var function = thread.makeRoom(place, 1 + count + 1 + size, heap)
         var base = function + 1
         if prototype.pointee.isVariadic {
-            // The parameters move behind the other arguments, which stay.
+            // Move the fixed parameters above the variable arguments, which stay in place.
             for index in count..<max(count, parameters) { base[index] = .nil }
             let start = base + max(count, parameters)
             function = thread.makeRoom(function, start - function + size, heap)
@@ -100,7 +100,7 @@ extension Machine {
                 base[index] = function[1 + index]
                 function[1 + index] = .nil
             }
-            // The variable "arg" exists also where nobody needs the table.
+            // The variable "arg" exists even if its table is not needed.
             base[parameters] =
                 prototype.pointee.needsArgumentTable
                 ? argumentTable(function + 1 + parameters, max(count - parameters, 0)) : .nil
@@ -116,7 +116,7 @@ extension Machine {
         return .go
     }
 
-    /// Values above a frame's registers that there is always room for: metamethods are called there.
+    /// Spare stack slots above a frame's registers, used for calling metamethods.
     static let slack = 8
 
     /// The table `arg` of functions that use no "...".
@@ -130,7 +130,7 @@ extension Machine {
 
     // MARK: native functions
 
-    /// Calls a native function, or lets one go on behind a call that it asked for.
+    /// Calls a native function, or resumes one after a call that it requested.
     private func run(native frame: Frame, answers: Int) -> Next {
         var call = Call(machine: self, frame: frame, answers: answers)
         do throws(Failure) {
@@ -146,7 +146,7 @@ extension Machine {
         return .raise(value(of: error, call.base, call.count))
     }
 
-    /// What a native function wants that returned: to give its results, or something to be done.
+    /// Handles a native function's return: delivers its results, or performs its request.
     func answer(of call: Call, _ frame: Frame) -> Next {
         var frame = frame.moved(by: call.base - frame.base)
         let first = call.base + call.firstResult
@@ -182,8 +182,8 @@ extension Machine {
         }
     }
 
-    /// Lets a Lua function call the native one that another native one asked for. Only there can the run pause or end: a native
-    /// function that asks again and again would hold up the host.
+    /// Routes a call from one native function to another through a Lua function. The run can pause or end only in Lua code, so a
+    /// native function that kept requesting calls would otherwise block the host.
     private func relay(_ place: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let place = thread.makeRoom(place, count + 2, heap)
         for index in stride(from: count, through: 0, by: -1) { place[index + 1] = place[index] }
@@ -192,7 +192,7 @@ extension Machine {
         return .call(place, count + 1, .init(wanted: -1, .native))
     }
 
-    /// Gives results to whoever called; `frame` isn't among the frames any more.
+    /// Delivers results to the caller. `frame` has already been popped.
     func deliver(_ first: UnsafeMutablePointer<Value>, _ count: Int, _ frame: Frame) -> Next {
         heap.charge(values: count)
         let place = frame.function
@@ -229,7 +229,7 @@ extension Machine {
         }
     }
 
-    /// Lets the native function go on that asked for a pause.
+    /// Resumes the native function that requested a pause.
     func endPause() {
         let frame = thread.pointee.frame.pointee
         check(frame.kind == .pausing, "a native function waits")

@@ -1,7 +1,7 @@
 import Base
 
 extension Machine {
-    /// Lets the coroutine at `place` go on with the values behind it. `frame` is that of the function that asked for it.
+    /// Resumes the coroutine at `place` with the values after it. `frame` is the requesting function's frame.
     func resume(_ frame: Frame, _ place: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let target = place.pointee.address.assumingMemoryBound(to: Thread.self)
         let current = thread
@@ -42,7 +42,7 @@ extension Machine {
         return deliver(place, 2, frame.moved(by: place - frame.base))
     }
 
-    /// Suspends the coroutine at work with the frame of the function that asked for it.
+    /// Suspends the running coroutine. `frame` is the requesting function's frame.
     func yield(_ frame: Frame, _ first: UnsafeMutablePointer<Value>, _ count: Int) -> Next {
         let current = thread
         guard let resumer = current.pointee.resumer else {

@@ -3,13 +3,13 @@ import Base
 extension Machine {
     // MARK: positions
 
-    /// Where the native function at work was called from, as messages begin: "user_script:3: ", or nothing.
+    /// The call site of the running native function as a message prefix, "user_script:3: "; empty if it is unknown.
     func position(level: Int = 1) -> [UInt8] {
         guard let (prototype, place) = caller(level: level), !prototype.fields.pointee.isLibrary else { return [] }
         return ByteString(prototype.fields.pointee.chunk).view.array + Array(":\(prototype.line(at: place)): ".utf8)
     }
 
-    /// The Lua function at a level above the native function at work, with the place of its instruction under way.
+    /// The Lua function `level` calls above the running native function, and the position of its current instruction.
     private func caller(level: Int) -> (Prototype, Int)? {
         var frame = thread.pointee.frame
         let newest = frame
@@ -17,7 +17,7 @@ extension Machine {
         var level = level - 1
         while level > 0 && frame > thread.pointee.frames {
             level -= 1
-            // Functions that called this one as their last deed are levels without position.
+            // Frames removed by tail calls count as levels without a position.
             if frame.pointee.kind == .lua { level -= Int(frame.pointee.tailCalls) }
             frame -= 1
         }
@@ -26,7 +26,7 @@ extension Machine {
         return (prototype, max(frame.pointee.next - prototype.fields.pointee.code - 1, 0))
     }
 
-    /// The instruction under way of the newest Lua function.
+    /// The current instruction of the newest Lua function.
     private func newestPosition() -> Engine.Position? {
         var frame = thread.pointee.frame
         while frame.pointee.kind != .lua || Closure(frame.pointee.closure).prototype.fields.pointee.isLibrary {
@@ -81,7 +81,7 @@ extension Machine {
         return Array("bad argument #\(number) to '".utf8) + name + Array("' (".utf8) + message + Array(")".utf8)
     }
 
-    /// An error of the instruction under way.
+    /// An error of the current instruction.
     func failure(_ text: String) -> Next { .fail(.text(Value(heap.makeString(text)))) }
 
     /// "attempt to index local 'x' (a nil value)". Only a value in a register can have a name.
@@ -97,7 +97,7 @@ extension Machine {
         return failure("attempt to \(verb) a \(value.kind.name) value")
     }
 
-    /// The name by which the native function at work was called.
+    /// The name by which the running native function was called.
     private func calledName() -> (kind: Prototype.NameKind, name: [UInt8])? {
         let frame = thread.pointee.frame
         guard frame > thread.pointee.frames, frame.pointee.kind == .lua else { return nil }
@@ -110,7 +110,7 @@ extension Machine {
         }
     }
 
-    /// The name of what a register of a function holds. The code before its instruction under way is looked at for it.
+    /// The name of the value in a register, found by scanning the code before the current instruction.
     private func name(
         ofRegister register: Int, _ frame: UnsafeMutablePointer<Frame>
     ) -> (kind: Prototype.NameKind, name: [UInt8])? {
@@ -122,7 +122,7 @@ extension Machine {
 
     // MARK: catching
 
-    /// Goes on where the error is caught, or ends the run.
+    /// Unwinds to the frame that catches the error, or ends the run.
     func raise(_ error: Value) -> Next {
         var error = error
         while true {

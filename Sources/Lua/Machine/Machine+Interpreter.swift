@@ -4,8 +4,8 @@ extension Machine {
     /// Runs instructions until there is an outcome.
     ///
     /// The common cases are handled here; what needs a call, a conversion or an error leaves the `switch` and goes through
-    /// `performSlowly`. Registers, constants and jumps aren't checked: `Prototype.verify` has proven that they lie where they
-    /// should. Every call and return begins anew at the top, with what the newest frame says.
+    /// `performSlowly`. Registers, constants and jumps aren't checked: `Prototype.verify` has proven that they are in range.
+    /// Every call and return restarts the outer loop with the newest frame.
     func interpret() {
         let heapState = heap.state
         while state.pointee.outcome == nil {

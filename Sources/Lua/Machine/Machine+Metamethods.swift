@@ -29,10 +29,10 @@ extension Machine {
 
     // MARK: reading
 
-    /// Tables behind one another that a lookup goes through.
+    /// The maximum length of an `__index` or `__newindex` chain.
     private static let chainMax = 100
 
-    /// The value of a key with all that needs no call; `Value.undecided` where one is needed, or an error is due.
+    /// Looks up a key without calling any function. Returns `Value.undecided` if a call or an error is needed.
     @inline(never)
     func lookUp(_ object: Value, _ key: Value) -> Value {
         var object = object
@@ -56,7 +56,7 @@ extension Machine {
         return .undecided
     }
 
-    /// Reads `object[key]` for the instruction under way, where `lookUp` couldn't decide.
+    /// Reads `object[key]` for the current instruction, where `lookUp` couldn't decide.
     func read(_ object: Value, _ key: Value, register: Int?) -> Next {
         var (object, register) = (object, register)
         for _ in 0..<Machine.chainMax {
@@ -75,7 +75,7 @@ extension Machine {
 
     // MARK: writing
 
-    /// Writes `object[key] = value` for the instruction under way.
+    /// Writes `object[key] = value` for the current instruction.
     func write(_ object: Value, _ key: Value, _ value: Value, register: Int?) -> Next {
         var (object, register) = (object, register)
         for _ in 0..<Machine.chainMax {
@@ -83,7 +83,7 @@ extension Machine {
             if object.isTable {
                 let table = Table(object.address)
                 if table.metatable == nil || !table.get(key, heap).isNil { return store(table, key, value) }
-                // What can't be a key fails before anybody is asked.
+                // An invalid key fails before any metamethod is called.
                 if key.isNil || key.isNumber && key.asNumber.isNaN { return store(table, key, value) }
                 handler = metamethod(object, .newIndex)
                 if handler.isNil { return store(table, key, value) }
@@ -131,7 +131,7 @@ extension Machine {
             : typeFailure("perform arithmetic on", right, register: registers.1)
     }
 
-    /// A number, or what a string says.
+    /// A number, or a string converted to one.
     func number(_ value: Value) -> Double? {
         if value.isNumber { return value.asNumber }
         return value.isString ? NumberText.parse(ByteString(value.address).view, heap) : nil
@@ -174,7 +174,7 @@ extension Machine {
         return comparisonFailure(left, right)
     }
 
-    /// Says of a comparison that the opposite of what the metamethod returns counts.
+    /// Marks a comparison whose metamethod result must be negated.
     static let isNegated: UInt8 = 1
 
     /// The metamethod for a comparison: both values must have the same one.
@@ -206,7 +206,7 @@ extension Machine {
         return withUnsafeMutablePointer(to: &value) { finishInstruction($0, 1, 0) }
     }
 
-    /// Ends the instruction under way with what it waited for: the value of a metamethod or of a loop's function.
+    /// Completes the current instruction with the result of its metamethod or loop iterator.
     func finishInstruction(_ results: UnsafeMutablePointer<Value>, _ count: Int, _ detail: UInt8) -> Next {
         let frame = thread.pointee.frame
         let instruction = frame.pointee.next[-1]
@@ -233,7 +233,7 @@ extension Machine {
         return .go
     }
 
-    /// Counts a jump back.
+    /// Charges for a backward jump.
     private func countJump(_ steps: Int) -> Next {
         heap.state.pointee.allocator.budget -= steps
         if heap.state.pointee.allocator.budget < 0 { _ = breathe() }
@@ -256,7 +256,7 @@ extension Machine {
                 let isLeft = !(left.isString || left.isNumber)
                 return typeFailure("concatenate", isLeft ? left : right, register: isLeft ? last - 1 : last)
             }
-            // As many as are strings or numbers become one string.
+            // Join as many consecutive strings and numbers as possible at once.
             var start = last - 1
             var bytes = 0
             for index in stride(from: last, through: first, by: -1) {

@@ -2,7 +2,7 @@ import Base
 
 /// Instructions whose common case didn't apply, and those that are rare.
 extension Machine {
-    /// Does an instruction of the newest frame, whose `next` stands behind it.
+    /// Executes an instruction of the newest frame, whose `next` already points past it.
     @inline(never)
     func performSlowly(_ instruction: Instruction) { perform(next(of: instruction)) }
 
@@ -43,7 +43,7 @@ extension Machine {
         }
     }
 
-    /// Reads an element with all that belongs to it.
+    /// Reads an element, including metamethods.
     private func read(_ object: Value, _ key: Value, from register: Int? = nil) -> Next {
         let value = lookUp(object, key)
         if value.bits != Value.undecided.bits { return finishInstruction(with: value) }
@@ -104,7 +104,7 @@ extension Machine {
         let key: Value
         let value: Value
         if loop[0].bits == state.pointee.next.bits {
-            // The hint is the place behind the key, where the table hasn't changed.
+            // The hint is the position after the key, if the table has not changed.
             var place = loop[3].isNumber ? table.place(hint: loop[3].asNumber, behind: loop[2]) ?? -1 : -1
             if place < 0 {
                 guard let found = table.place(behind: loop[2], heap) else { return nil }
@@ -222,14 +222,14 @@ extension Machine {
         perform(deliver(first, count, frame))
     }
 
-    /// A call whose results are those of the function that makes it: its frame makes place.
+    /// A tail call, which replaces the caller's frame.
     @inline(never)
     func callLast(_ instruction: Instruction) {
         let frame = thread.pointee.frame
         let place = frame.pointee.base + instruction.a
         let count = instruction.b == 0 ? thread.pointee.top - place - 1 : instruction.b - 1
         guard place.pointee.isClosure else {
-            // The instruction behind this one returns the results.
+            // The next instruction returns the results.
             if place.pointee.isNative { return callNative(place, count, -1) }
             return perform(.call(place, count, .init(wanted: -1, .results)))
         }

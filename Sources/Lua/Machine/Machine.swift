@@ -1,6 +1,6 @@
 import Base
 
-/// What the machine knows; stands behind a constant pointer, as `HeapState` does.
+/// The machine's state, stored behind a constant pointer like `HeapState`.
 struct MachineState {
     let heap: Heap
     /// The registered native functions, by number.
@@ -13,12 +13,12 @@ struct MachineState {
     var stringMetatable: Table?
     /// `math.random`; seeded by the host for each run.
     var random = RandomGenerator(seed: 0)
-    /// The coroutine at work, and the one that the run began with.
+    /// The running coroutine, and the run's main coroutine.
     var thread: UnsafeMutablePointer<Thread>?
     var main: UnsafeMutablePointer<Thread>?
-    /// How many coroutines wait for the one at work.
+    /// The number of coroutines waiting for the running one.
     var resumeDepth = 0
-    /// What ended or interrupted the run; nil while it goes on.
+    /// What ended or interrupted the run; nil while it is running.
     var outcome: Outcome?
     /// Where the error arose that ended the run.
     var failurePosition: Engine.Position?
@@ -27,7 +27,7 @@ struct MachineState {
     /// The functions that `pairs` and `ipairs` return.
     var next = Value.nil
     var nextIndex = Value.nil
-    /// A Lua function that does nothing: native functions that take long ask for it, as the machine may pause there.
+    /// A Lua function that does nothing. Slow native functions call it to give the machine a chance to pause.
     var rest = Value.nil
     /// A Lua function that calls the first of its arguments with the others.
     var relay = Value.nil
@@ -38,7 +38,7 @@ struct MachineState {
     /// The names of metamethods, by `Event`.
     var eventNames: UnsafeMutablePointer<ByteString>
 
-    /// A function by itself would be called through a wrapper, as everything generic calls it.
+    /// Wrapped in a struct, because a bare function stored in a generic container would be called through a thunk.
     struct Native {
         let function: NativeFunction
     }
@@ -62,20 +62,20 @@ struct Machine {
     @inline(__always)
     var heap: Heap { state.pointee.heap }
 
-    /// The coroutine at work. There is one during a run.
+    /// The running coroutine. There always is one during a run.
     @inline(__always)
     var thread: UnsafeMutablePointer<Thread> { state.pointee.thread.unsafelyUnwrapped }
 
     // MARK: budget
 
-    /// What happens between two instructions when the budget is below zero: collections, pauses and the end of what the run may
-    /// take. False where the run doesn't go on now. These places are the same on every machine, whatever the budgets are.
+    /// Runs between two instructions when the budget is negative: collects garbage, pauses, or ends the run at a limit. Returns
+    /// false if the run does not continue now. These points are the same on every machine, whatever the budgets are.
     @inline(never)
     func breathe() -> Bool {
         var steps = heap.state.pointee.allocator.budget
         if steps < -Allocator.collectionDue / 2 {
             steps += Allocator.collectionDue
-            // A run that collects all the time, or lives near its limit, pays for it.
+            // Charge for the collection, so a run that collects constantly or stays near its memory limit pays for it.
             heap.state.pointee.allocator.budget = steps - heap.used / Machine.bytesPerInstruction
             heap.beginCollection()
             markRoots()
@@ -95,7 +95,7 @@ struct Machine {
         return false
     }
 
-    /// Memory in use whose collection counts as one instruction.
+    /// Collecting this many bytes in use is charged as one instruction.
     private static let bytesPerInstruction = 64
 
     private func markRoots() {

@@ -23,7 +23,7 @@ extension Prototype {
 
     private func constantName(_ place: Int) -> [UInt8] { ByteString(fields.pointee.constants[place].address).view.array }
 
-    /// The last instruction that sets a register on a way to `place`: each jump forward is taken that doesn't lead past it.
+    /// The last instruction that sets a register on the path to `end`, taking every forward jump that does not pass it.
     private func lastSetter(of register: Int, before end: Int) -> Int? {
         var last: Int?
         var place = 0
@@ -56,7 +56,7 @@ extension Instruction {
         case .forEach: register >= a + 3
         case .forPrepare, .forLoop: register >= a && register <= a + 3
         case .keepIfTrue, .keepIfFalse: register == a
-        // Lua 5.1 takes a test for a change, so that "(a or b) + 1" names neither.
+        // Lua 5.1 treats a test as a change, so that an error in "(a or b) + 1" names neither variable.
         case .jumpIfTrue, .jumpIfFalse: register == b
         default: !operation.isConditional && register == a
         }

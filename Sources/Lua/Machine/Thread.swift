@@ -8,9 +8,9 @@ struct Thread {
 
     var header: ObjectHeader
     var stack: UnsafeMutablePointer<Value>
-    /// Behind the last value that there is room for.
+    /// The end of the stack's capacity.
     var stackLimit: UnsafeMutablePointer<Value>
-    /// Behind the last of as many values as the instruction before gave or the next one takes, where their number isn't fixed.
+    /// The end of a variable-length list of values that the previous instruction produced or the next one consumes.
     var top: UnsafeMutablePointer<Value>
     var frames: UnsafeMutablePointer<Frame>
     var frameLimit: UnsafeMutablePointer<Frame>
@@ -18,7 +18,7 @@ struct Thread {
     var frame: UnsafeMutablePointer<Frame>
     /// The captured variables that live in the stack, the highest first.
     var captured: UnsafeMutablePointer<CapturedVariable>?
-    /// Who resumed it.
+    /// The coroutine that resumed this one.
     var resumer: UnsafeMutablePointer<Thread>?
     var status: Status
     /// Whether errors and results go to the resumer as those of a function (`coroutine.wrap`).
@@ -49,7 +49,7 @@ struct Frame {
     enum Continuation: UInt8 {
         /// To the place of the function, as many as wanted.
         case results
-        /// Into the instruction before the next one of the frame below, which called a metamethod.
+        /// To the interrupted instruction of the frame below, which called a metamethod.
         case instruction
         /// To the native function of the frame below.
         case native
@@ -59,7 +59,7 @@ struct Frame {
 
     /// Register 0, or the first argument of a native function.
     var base: UnsafeMutablePointer<Value>
-    /// Where the function lies, and its results will.
+    /// The function's stack slot, where its results will go.
     var function: UnsafeMutablePointer<Value>
     /// The next instruction.
     var next: UnsafeMutablePointer<Instruction>
@@ -71,7 +71,7 @@ struct Frame {
     var continuation: Continuation
     /// Of a metamethod: which part of the instruction called it.
     var detail: UInt8 = 0
-    /// Calls that ended in this one, as their last deed.
+    /// The number of tail calls that led to this frame.
     var tailCalls: UInt32 = 0
     /// Of a native function: arguments, values kept, and the step that follows.
     var count: Int32 = 0
@@ -81,7 +81,7 @@ struct Frame {
 
 extension Heap {
     func makeThread() -> UnsafeMutablePointer<Thread> {
-        // To make its stacks takes as long as so many instructions.
+        // Allocating its stacks costs about this many instructions.
         charge(steps: 100)
         let object = makeObject(.thread, bytes: MemoryLayout<Thread>.size)
         let header = Heap.header(object).pointee
@@ -110,7 +110,7 @@ extension Heap {
             thread.pointee.frames, (thread.pointee.frameLimit - thread.pointee.frames) * MemoryLayout<Frame>.stride)
     }
 
-    /// Marks what a coroutine holds. What lies above is forgotten: it may have been freed before, and nobody may find it then.
+    /// Marks a coroutine's references. Slots above the top are cleared, because they may refer to freed objects.
     func follow(thread: UnsafeMutablePointer<Thread>) -> Int {
         let frame = thread.pointee.frame
         var end = max(thread.pointee.top, frame.pointee.base)

@@ -1,10 +1,9 @@
 import Base
 
-/// Reads MessagePack. Tables that are being filled lie on the stack of the machine, three values each, so that nesting costs no
-/// recursion.
+/// Decodes MessagePack. Unfinished tables are kept on the Lua stack, three values each, so nesting needs no recursion.
 enum MessagePackDecoding {
-    /// Values on the stack for each table: the table; how many values it still gets, negative for a map, whose keys count, too;
-    /// the key of the next value.
+    /// The stack values per table: the table; the number of values left (negative for a map, whose keys also count); the next
+    /// value's key.
     private static let frameSize = 3
     private static let depthMax = 4000
 
@@ -76,12 +75,12 @@ enum MessagePackDecoding {
         try unpack(&call, limit: limit, offset: offset)
     }
 
-    /// Reads `limit` values from `offset` on; with 0 for both, all of them. Else the first result is where the next value begins,
-    /// or -1.
+    /// Reads `limit` values from `offset`, or all values if both are 0. With a limit or offset, the first result is the next
+    /// offset, or -1.
     private static func unpack(_ call: inout Call, limit: Int, offset: Int) throws(Failure) {
         let text = try call.string(0).view
         if offset < 0 || limit < 0 {
-            // The second number is the length in lua-cmsgpack, too.
+            // lua-cmsgpack also prints the length instead of the limit.
             throw .text("Invalid request to unpack with offset of \(offset) and limit of \(text.count).", call.heap)
         }
         if offset > text.count { throw .text("Start offset \(offset) greater than input length \(text.count).", call.heap) }
@@ -106,7 +105,7 @@ enum MessagePackDecoding {
                 throw .message("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)")
             }
             if try readValue(&call, &state) { continue }
-            // What is left is read in the next turn.
+            // Pause, and read the rest in the next step.
             call.push(state.reader.bytes.offset)
             call.push(state.depth)
             call.push(state.count)
@@ -121,7 +120,7 @@ enum MessagePackDecoding {
         var depth = 0
         /// Results that are complete.
         var count = 0
-        /// Values that were read in this turn.
+        /// The number of values read since the last pause.
         var values = 0
     }
 
@@ -135,7 +134,7 @@ enum MessagePackDecoding {
             case .array(let count): value = try begin(&call, &state.depth, count)
             case .map(let count): value = try begin(&call, &state.depth, -2 * count)
             }
-            // What is complete belongs to the table that lies on top, which may be complete then, too.
+            // Add the completed value to the top table, which may complete that table too.
             while let complete = value {
                 if state.depth == 0 {
                     call.push(complete)
@@ -148,7 +147,7 @@ enum MessagePackDecoding {
         return false
     }
 
-    /// Makes a table. Returns it if it stays empty; else it lies on the stack until it is full.
+    /// Creates a table. Returns it if it is empty; otherwise keeps it on the stack until it is full.
     private static func begin(_ call: inout Call, _ depth: inout Int, _ values: Int) throws(Failure) -> Value? {
         try call.heap.requireRoom()
         try call.heap.requireInstructions()

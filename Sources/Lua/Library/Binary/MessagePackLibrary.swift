@@ -16,7 +16,7 @@ extension Library {
 
 /// Writes values as MessagePack.
 ///
-/// Tables that are being written lie on the stack of the machine, four values each, so that much is written in several turns.
+/// Unfinished tables are kept on the Lua stack, four values each, so a large value can be written across several pauses.
 enum MessagePackEncoding {
     /// A table at this depth is written as nil.
     private static let depthMax = 16
@@ -24,8 +24,8 @@ enum MessagePackEncoding {
     /// A table that is being written.
     private struct Frame {
         static let size = 4
-        /// Where it lies: the table; the place reached; the length of an array, or -1 for a map; the value of a map whose key was
-        /// written, or nil.
+        /// Its stack slots: the table; the position; the array length, or -1 for a map; the value of the map key just written, or
+        /// nil.
         let slots: UnsafeMutablePointer<Value>
 
         /// The next key or value; nil at the end.
@@ -50,7 +50,7 @@ enum MessagePackEncoding {
 
     static func pack(_ call: inout Call) throws(Failure) {
         if call.count == 0 { throw .argument(-1, "MessagePack pack needs input.") }
-        // Behind the open tables there are the text, its length and the number of the next argument.
+        // After the open tables come the text, its length and the index of the next argument.
         let frames = max(call.keptCount - 3, 0)
         for index in 0..<frames { call.push(call.kept(index)) }
         var text =
@@ -73,7 +73,7 @@ enum MessagePackEncoding {
         }
     }
 
-    /// Writes until everything is written, or false, until it is time to pause.
+    /// Returns true when everything is written, or false when it is time to pause.
     private static func write(
         _ call: inout Call, _ open: Int, _ argument: inout Int, _ text: inout TextBuilder
     ) throws(Failure) -> Bool {
@@ -118,7 +118,7 @@ enum MessagePackEncoding {
         }
     }
 
-    /// Writes what a table begins with. Returns its length if it is an array, which has all keys from 1 on and no others; else -1.
+    /// Writes a table's header. Returns its length if it is an array (keys 1 to n and no others), otherwise -1.
     private static func begin(_ table: Table, _ heap: Heap, _ text: inout TextBuilder) throws(Failure) -> Int {
         var place = 0
         var count = 0
@@ -132,7 +132,7 @@ enum MessagePackEncoding {
                 isArray = false
             }
         }
-        // One table may stand in many places.
+        // Charge for the scan, because one table may be referenced many times.
         heap.charge(bytes: place * 8)
         try heap.requireInstructions()
         if isArray && largest == Double(count) {
@@ -179,7 +179,7 @@ enum MessagePackEncoding {
             try text.append(bigEndian: short.bitPattern)
         } else {
             try text.append(0xCB)
-            // What is no number has the bits that most processors make.
+            // NaN gets the bit pattern that most CPUs produce.
             try text.append(bigEndian: number.isNaN ? 0xFFF8_0000_0000_0000 : number.bitPattern)
         }
     }

@@ -131,7 +131,7 @@ enum StructLibrary {
             if argument >= call.count { throw .argument(argument, "string expected, got nil") }
             let value = try call.string(argument).view
             let size = format.size == 0 ? value.count : format.size
-            // The number is that of the argument behind.
+            // The error names the following argument.
             if value.count < size { throw .argument(argument + 1, "string too short") }
             try text.append(value.slice(0, size))
             if format.option == UInt8(ascii: "s") { try text.append(0) }
@@ -165,7 +165,7 @@ enum StructLibrary {
     static func unpack(_ call: inout Call) throws(Failure) {
         var format = try Format(call.string(0).view, call.heap)
         let data = try call.string(1).view
-        // What is no place in the data is found below.
+        // An out-of-range position is caught below.
         var place = try call.integer(2, default: 1) &- 1
         if place == -1 { throw .argument(2, "offset must be 1 or greater") }
         let first = call.top - call.base
@@ -183,7 +183,7 @@ enum StructLibrary {
                 call.push(data.slice(place, end - place))
                 place = end + 1
             case UInt8(ascii: "c") where format.size == 0:
-                // The value before is the size, and no result.
+                // The previous value is the size, and is not returned as a result.
                 if call.top - call.base == first { throw .message("format 'c0' needs a previous size") }
                 let previous = call.top[-1]
                 guard let size = previous.number ?? previous.string.flatMap({ NumberText.parse($0.view, call.heap) }) else {
@@ -212,7 +212,7 @@ enum StructLibrary {
         for index in 0..<min(bytes.count, 8) {
             bits |= UInt64(bytes[format.isBigEndian ? bytes.count - 1 - index : index]) << UInt64(index * 8)
         }
-        // Small letters have a sign.
+        // Lower-case options are signed.
         if format.option < UInt8(ascii: "a") { return Double(bits) }
         let unused = UInt64(max(0, 64 - bytes.count * 8))
         return bytes.isEmpty ? 0 : Double(Int64(bitPattern: bits << unused) >> Int64(unused))

@@ -2,7 +2,7 @@ import Base
 
 /// `cjson.decode`.
 ///
-/// Tables that are being filled lie on the stack of the machine, two values each: the table, and the key of the value that is read.
+/// Unfinished tables are kept on the Lua stack, two values each: the table, and the key of the value that is read.
 enum JSONDecoding {
     private static let frameSize = 2
 
@@ -29,7 +29,7 @@ enum JSONDecoding {
         while true {
             var value = try read(&call, &reader, &depth, depthMax: settings[.decodeMaxDepth])
             values += 1
-            // What is complete belongs to the table that lies on top, which may be complete then, too.
+            // Add the completed value to the top table, which may complete that table too.
             while let complete = value {
                 if depth == 0 {
                     try reader.next()

@@ -2,8 +2,8 @@ import Base
 
 /// `cjson.encode`.
 ///
-/// Tables that are being written lie on the stack of the machine, three values each, so that nesting costs no recursion and a
-/// long text is written in several turns.
+/// Unfinished tables are kept on the Lua stack, three values each. So nesting needs no recursion, and a long text can be written
+/// across several pauses.
 enum JSONEncoding {
     /// Values that are written or read before the machine gets a chance to pause.
     static let valuesPerTurn = 1 << 15
@@ -11,7 +11,7 @@ enum JSONEncoding {
     /// A table that is being written.
     private struct Frame {
         static let size = 3
-        /// Where it lies: the table; the place reached; the length of an array, or -1 for an object.
+        /// Its stack slots: the table; the position; the array length, or -1 for an object.
         let slots: UnsafeMutablePointer<Value>
 
         var table: Table { Table(slots[0].address) }
@@ -45,7 +45,7 @@ enum JSONEncoding {
         }
     }
 
-    /// Writes until everything is written, or false, until it is time to pause.
+    /// Returns true when everything is written, or false when it is time to pause.
     private static func write(_ call: inout Call, _ open: Int, _ writer: JSONWriter, _ text: inout TextBuilder) throws(Failure)
         -> Bool
     {
@@ -80,7 +80,7 @@ enum JSONEncoding {
         return true
     }
 
-    /// Writes what stands before the next value of a table, and returns that; nil at the end of the table.
+    /// Writes the separator and key before a table's next value, and returns that value; nil at the end of the table.
     private static func advance(_ frame: Frame, _ writer: JSONWriter, _ text: inout TextBuilder) throws(Failure) -> Value? {
         let table = frame.table
         var place = frame.place

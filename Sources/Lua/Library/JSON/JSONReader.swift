@@ -10,7 +10,7 @@ struct JSONReader {
 
     private let text: ByteView
     private let heap: Heap
-    /// Whether what C takes for a number is one, too: "inf", "nan", "0x10", "+1".
+    /// Whether to accept numbers that are valid in C but not in JSON: "inf", "nan", "0x10", "+1".
     private let allowsInvalidNumbers: Bool
     /// Where the next token is looked for.
     var place = 0
@@ -27,7 +27,7 @@ struct JSONReader {
         self.allowsInvalidNumbers = allowsInvalidNumbers
     }
 
-    /// The byte at a place; zero behind the end.
+    /// The byte at a position; zero past the end.
     @inline(__always)
     private func byte(_ place: Int) -> UInt8 { place < text.count ? text[place] : 0 }
 
@@ -57,7 +57,7 @@ struct JSONReader {
         tokenStart = place
     }
 
-    /// The key that the current token is, and on to the token behind the colon.
+    /// Returns the current token as an object key, and advances to the token after the colon.
     mutating func key() throws(Failure) -> Value {
         if token != .string { throw failure("object key string") }
         let key = value
@@ -125,7 +125,7 @@ struct JSONReader {
     }
 
     private mutating func readNumber() {
-        // The usual: a few digits.
+        // The usual case: a short integer.
         var end = place
         var integer = 0
         while end - place < 15, ASCIIClass.isDigit(byte(end)) {
@@ -196,7 +196,7 @@ struct JSONReader {
         (token, value) = (.string, Value(heap.makeString(string.view)))
     }
 
-    /// The number behind "\u" at a place.
+    /// The code unit of a "\u" escape at a position.
     private func unicodeUnit(_ place: Int) -> UInt32? {
         if byte(place) != UInt8(ascii: "\\") || byte(place + 1) != UInt8(ascii: "u") { return nil }
         var unit: UInt32 = 0

@@ -15,7 +15,8 @@ extension Library {
         constants: [("null", .null)], texts: [("_NAME", "cjson"), ("_VERSION", "2.1.0")], hasSettings: true)
 }
 
-/// What a script can set for the rest of its run. The settings lie in the table that the functions of the library share, by number.
+/// The cjson settings, which a script can change for the rest of its run. They are stored by number in a table that the library's
+/// functions share.
 struct JSONSettings {
     /// The keys of the table.
     enum Key: Int {
@@ -50,7 +51,7 @@ struct JSONSettings {
         if call.count > most { throw .argument(most, "found too many arguments") }
     }
 
-    /// Sets an integer if one is given, and gives back what holds.
+    /// Sets an integer option if one is given, and returns its current value.
     private static func integer(_ call: inout Call, _ index: Int, _ key: Key, _ range: ClosedRange<Int>) throws(Failure) {
         let settings = JSONSettings(call)
         if !call[index].isNil {
@@ -64,7 +65,7 @@ struct JSONSettings {
         call.push(settings[key])
     }
 
-    /// Sets a choice by its name if one is given, and gives back what holds: the first two as false and true.
+    /// Sets an option by name if one is given, and returns its current value: "off" and "on" as false and true.
     private static func choice(_ call: inout Call, _ index: Int, _ key: Key, hasNull: Bool = false) throws(Failure) {
         let settings = JSONSettings(call)
         if call[index].kind == .boolean {
@@ -103,7 +104,7 @@ struct JSONSettings {
         try integer(&call, 0, .precision, 1...14)
     }
 
-    /// Kept for scripts that set it: there is no buffer to be kept.
+    /// Accepted for compatibility only; there is no buffer to keep.
     static func encodeKeepBuffer(_ call: inout Call) throws(Failure) {
         try limitArguments(call, 1)
         try choice(&call, 0, .keepBuffer)
@@ -119,13 +120,13 @@ struct JSONSettings {
         try choice(&call, 0, .decodeInvalidNumbers)
     }
 
-    /// The library once more, with settings of its own.
+    /// Creates another instance of the library, with its own settings.
     static func new(_ call: inout Call) throws(Failure) {
         let heap = call.heap
         let library = Library.cjson
         let settings = Value(heap.makeTable())
         let table = heap.makeTable(entries: library.functions.count + 3)
-        // An engine gives the functions of a library numbers one after the other.
+        // The engine numbers a library's functions consecutively.
         let own = library.functions.firstIndex { $0.name == "new" } ?? 0
         let first = Int(NativeClosure(call.function.address).number) - own
         for (index, entry) in library.functions.enumerated() {

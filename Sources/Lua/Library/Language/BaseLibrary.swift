@@ -47,7 +47,7 @@ enum BaseLibrary {
     static func pcall(_ call: inout Call) throws(Failure) {
         _ = try call.any(0)
         call.request(.protected)
-        // The function and its arguments lie there already.
+        // The function and its arguments are already on the stack.
         call.requestedPlace = 0
     }
 
@@ -154,7 +154,7 @@ enum BaseLibrary {
     }
 
     private static func compile(_ source: ByteString, name: ByteString, _ call: inout Call) throws(Failure) {
-        // It takes longer to compile a byte than to carry out an instruction.
+        // Compiling a byte takes longer than executing an instruction.
         try call.charge(source.count * 16)
         do throws(SyntaxError) {
             let closure = call.heap.makeClosure(try Compiler.compile(source.view, name: name.view, heap: call.heap))
@@ -206,7 +206,7 @@ enum BaseLibrary {
         let option = call[0].isNil ? "collect" : try call.option(0)
         switch option {
         case "collect", "step":
-            // It happens when this function has returned, and doesn't depend on what the host does.
+            // The collection runs after this function returns, independently of the host.
             call.heap.requestCollection()
             call.push(option == "step" ? .true : Value(0))
         case "count": call.push(Double(call.heap.used) / 1024)

@@ -45,7 +45,7 @@ enum CoroutineLibrary {
     fileprivate static func resume(_ call: inout Call) throws(Failure) {
         _ = try thread(call)
         call.request(.resuming)
-        // The coroutine and the values for it lie there already.
+        // The coroutine and its arguments are already on the stack.
         call.requestedPlace = 0
     }
 

@@ -18,7 +18,7 @@ extension Engine {
         state.pointee.attempt = try evaluate(
             ByteView("local pcall = pcall return function(f) return pcall(f) end"), name: ByteView("=[C]"), [])[0]
         for library in [Library.string, .math, .os, .bit, .struct, .cjson, .cmsgpack] { try install(library) }
-        // Functions with an older name besides.
+        // Aliases under older names.
         for (library, name, older) in [("string", "gmatch", "gfind"), ("math", "fmod", "mod")] {
             guard let table = globals.get(heap.makeName(library), heap).table else { continue }
             try table.set(heap.makeName(older), table.get(heap.makeName(name), heap), heap)

@@ -1,12 +1,12 @@
 import Base
 
-/// `table.sort`: the quicksort of Lua 5.1 step by step, as equal elements end up where its order of swaps puts them.
+/// `table.sort`: the quicksort of Lua 5.1 reproduced exactly, because the order of equal elements depends on its sequence of
+/// swaps.
 ///
 /// Numbers and strings are sorted here. Everything else is compared by Lua functions or metamethods, which a native function
 /// can't call inside a loop: for these the same algorithm is a Lua function.
 extension TableLibrary {
-    /// Gets the function that raises "invalid order function for sorting" and the one that compares by `<`, returns the sorting
-    /// one.
+    /// Takes the function that raises "invalid order function for sorting", and returns the sort function.
     static let sortSource: StaticString = """
         local fail = ...
         local function sort(t, low, high, less)
@@ -59,7 +59,7 @@ extension TableLibrary {
     static func sort(_ call: inout Call) throws(Failure) {
         let table = try call.table(0)
         if call.step == 1 {
-            // What was sorted outside of the table goes back.
+            // Copy the sorted elements back.
             let copy = Table(call.kept(0).address)
             try call.charge(copy.length)
             for index in 1...max(copy.length, 1) { try table.set(index, copy.get(index), call.heap) }
@@ -91,17 +91,17 @@ extension TableLibrary {
         let values = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
         let isNumbers = values[0].isNumber
         let isBounded = call.heap.state.pointee.limits.boundsTableWork
-        // Looking is work too: the Lua function may fail at its first comparison, and be called again.
+        // Charge for the scan too: the Lua function may fail at its first comparison, and the script may call `sort` again.
         if isBounded { call.heap.charge(steps: count / 4) }
         for value in values where isNumbers ? !value.isNumber : !value.isString { return false }
         if !isNumbers {
             var bytes = 0
             for value in values { bytes += ByteString(value.address).count }
             if bytes > plainMax.bytes { return false }
-            // Each string is compared about as often as their number can be halved.
+            // Each string is compared about log2(count) times.
             call.heap.charge(bytes: bytes * (Int.bitWidth - count.leadingZeroBitCount))
         }
-        // A change of an old table is noted first.
+        // This write first saves an old table for undo.
         try table.set(1, values[0], call.heap)
         let own = UnsafeMutableBufferPointer(start: table.fields.pointee.array, count: count)
         try call.charge(count * (Int.bitWidth - count.leadingZeroBitCount))
@@ -141,7 +141,7 @@ extension TableLibrary {
                     values.swapAt(left, right)
                 }
                 values.swapAt(high - 1, left)
-                // The larger part waits, so there are few that wait.
+                // Defer the larger part, which keeps `pending` short.
                 if left - low < high - left {
                     pending.append((left + 1, high, depth))
                     high = left - 1

@@ -34,7 +34,7 @@ enum TableLibrary {
         if first > last { return call.heap.makeString(ByteView.empty) }
         let buffer = ByteBuffer()
         var index = first
-        // Also where an element is no string.
+        // Charge even if an invalid element throws.
         defer {
             call.heap.charge(steps: (index - first) / 4)
             call.heap.charge(bytes: buffer.count)

@@ -1,8 +1,8 @@
 extension Library {
-    /// `os`, of which Redis leaves `clock`.
+    /// `os`, of which Redis exposes only `clock`.
     ///
-    /// It is the host's time of the run (`Engine.clock`), and a second more for each hundred million instructions: the same on
-    /// every node, and a script that waits for it to pass ends.
+    /// It returns the run's start time (`Engine.clock`) plus one second per hundred million instructions. So it is the same on
+    /// every node, and a script that busy-waits on it terminates.
     static let os = Library(
         "os",
         [

@@ -37,7 +37,7 @@ package enum ElementaryFunctions {
         let (value, exponent) = exponential(x)
         if exponent >= -1021 && exponent < 1023 { return value.rounded * powerOfTwo(exponent) }
         if exponent > 0 { return value.rounded * powerOfTwo(exponent - 2) * 4 }
-        // A number with fewer bits is rounded once more.
+        // A subnormal result is rounded a second time.
         return value.rounded * powerOfTwo(exponent + 200) * powerOfTwo(-200)
     }
 
@@ -147,7 +147,7 @@ package enum ElementaryFunctions {
     /// For a positive, finite x that isn't 1.
     private static func power(_ x: Double, _ y: Double) -> Double {
         let logarithm = logarithm(x)
-        // Far outside of what has a finite result.
+        // Far outside the range of a double.
         if (logarithm.high * y).magnitude > 800 { return logarithm.high * y > 0 ? .infinity : 0 }
         let product = DoubleDouble(logarithm.high, times: y)
         return exp(DoubleDouble(larger: product.high, plus: product.low + logarithm.low * y))
@@ -193,7 +193,7 @@ package enum ElementaryFunctions {
         let (significand, exponent) = size.integerParts
         let (other, otherExponent) = divisor.integerParts
         var rest = UInt128(significand) % UInt128(other)
-        // Both count in units of the divisor's last place: up to 64 places are made up for at once.
+        // The remainder is in units of the divisor's last place. Close the exponent gap up to 64 bits at a time.
         var places = exponent - otherExponent
         while places > 0 && rest != 0 {
             let step = min(places, 64)

@@ -1,4 +1,4 @@
-/// Constants of the elementary functions: each number as the nearest double, and what is missing to it.
+/// Constants of the elementary functions: each number as the nearest double, followed by the rounding error.
 enum ElementaryTables {
     /// 2^(i/32).
     static let powersOfTwo: InlineArray<64, Double> = [
@@ -65,7 +65,7 @@ enum ElementaryTables {
         -0x1.bf76229d3b917p-56, 0x1.921fb54442d18p-1, 0x1.1a62633145c07p-55,
     ]
 
-    /// 2/pi behind the point, from the second word on.
+    /// The fraction bits of 2/pi, from the second word on.
     static let twoByPi: InlineArray<22, UInt64> = [
         0x0000000000000000, 0xA2F9836E4E441529, 0xFC2757D1F534DDC0, 0xDB6295993C439041, 0xFE5163ABDEBBC561, 0xB7246E3A424DD2E0,
         0x06492EEA09D1921C, 0xFE1DEB1CB129A73E, 0xE88235F52EBB4484, 0xE99C7026B45F7E41, 0x3991D639835339F4, 0x9C845F8BBDF9283B,

@@ -86,7 +86,7 @@ enum MathLibrary {
     // MARK: random numbers
 
     /// The generator of Redis's scripts: `lrand48` of POSIX, whose 48 bits are the low ones of the run's generator. So a seed
-    /// gives the same numbers as there.
+    /// gives the same numbers as in Redis.
     private static func nextFraction(_ call: Call) -> Double {
         let state = (call.random.state &* 0x5_DEEC_E66D &+ 0xB) & 0xFFFF_FFFF_FFFF
         call.random.state = state

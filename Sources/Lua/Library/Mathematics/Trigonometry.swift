@@ -5,7 +5,7 @@ extension ElementaryFunctions {
 
     // MARK: sine, cosine, tangent
 
-    /// x as a rest from -pi/4 to pi/4 and a number of quarter turns, modulo 4. For a finite x.
+    /// x as a remainder from -pi/4 to pi/4 and a number of quarter turns, modulo 4. For a finite x.
     ///
     /// x is multiplied by those bits of 2/pi that matter modulo 4, as integers (Payne and Hanek, 1983): a quarter turn is exact
     /// for any size.
@@ -29,7 +29,7 @@ extension ElementaryFunctions {
         var tail = low.low << 2
         let isAbove = high >> 127 == 1
         if isAbove {
-            // The rest is counted from the next quarter back.
+            // Measure the remainder back from the next quarter turn.
             quarters += 1
             high = ~high &+ (tail == 0 ? 1 : 0)
             tail = 0 &- tail

@@ -2,7 +2,7 @@ import Base
 
 /// The decimal digits of a positive double, rounded as C's `printf` rounds: the exact value to nearest, ties to even.
 ///
-/// Common numbers take the way through 128 bits; for the others every digit is computed and cut off.
+/// Common numbers use 128-bit arithmetic. For the others, all digits are computed and then rounded.
 enum DecimalDigits {
     /// 5 to the 0 … 27: all that fit 64 bits.
     private static let powersOfFive: InlineArray<28, UInt64> = [
@@ -37,7 +37,7 @@ enum DecimalDigits {
             let half: UInt128 = 1 << UInt128(shift - 1)
             return UInt64(truncatingIfNeeded: kept) + (rest > half || (rest == half && kept & 1 == 1) ? 1 : 0)
         }
-        // Numbers that are no integers have few enough digits in front of the point.
+        // Non-integers have few enough digits before the point.
         if power < -19 || exponent < 0 || exponent > 70 { return nil }
         let divisor = UInt128(powersOfTen[-power])
         let (quotient, rest) = (UInt128(significand) << UInt128(exponent)).quotientAndRemainder(dividingBy: divisor)
@@ -69,8 +69,8 @@ enum DecimalDigits {
         return try digits.withView { try body($0, all.exponent + (carried ? 1 : 0)) }
     }
 
-    /// Calls `body` with the digits of a number that is not negative up to `decimals` places behind the point, as one integer
-    /// without zeros in front (none at all when it rounds to zero).
+    /// Calls `body` with the digits of a number that is not negative up to `decimals` places after the point, as one integer
+    /// without leading zeros (none at all when it rounds to zero).
     static func withFixed<Result>(_ value: Double, decimals: Int, _ body: (ByteView) throws -> Result) rethrows -> Result {
         if value == 0 { return try body(.empty) }
         if let digits = scaled(value, power: decimals) {

@@ -69,7 +69,7 @@ struct FormatDirective {
     func append(_ value: Double, to writer: inout RawWriter) {
         let isCapital = conversion < UInt8(ascii: "a")
         let start = writer.count
-        // The sign of what is no number depends on the processor; most show a minus.
+        // The sign of a NaN depends on the CPU; most print a minus.
         let sign = sign(isNegative: value.isNaN || value.sign == .minus)
         writer.append(sign)
         let places = precision ?? 6

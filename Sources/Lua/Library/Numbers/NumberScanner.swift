@@ -1,12 +1,11 @@
 import Base
 
-/// Reads numbers as C's `strtod` and `strtoul` do in the "C" locale: the longest beginning of a text that is one.
+/// Reads numbers as C's `strtod` and `strtoul` do in the "C" locale: the longest prefix of a text that is a number.
 enum NumberScanner {
-    /// Digits that decide: no double lies between two numbers that differ behind so many. What follows counts as a digit that
-    /// isn't zero.
+    /// The number of digits that can affect rounding. Any non-zero digits after them count as one sticky digit.
     private static let digitsMax = 800
 
-    /// A number at the beginning of `text`, blanks before it included, and where it ends; nil when there is none.
+    /// A number at the beginning of `text`, including leading spaces, and where it ends; nil when there is none.
     static func double(_ text: ByteView) -> (value: Double, end: Int)? {
         var place = 0
         while place < text.count, ASCIIClass.isSpace(text[place]) { place += 1 }
@@ -36,7 +35,7 @@ enum NumberScanner {
         return (.nan, 3)
     }
 
-    /// An exponent behind its letter, saturated far beyond every double's range, and where it ends; none leaves the letter
+    /// Parses an exponent with its marker letter, saturating far beyond a double's range. Without valid digits, the letter stays
     /// unread.
     private static func exponent(_ text: ByteView, at start: Int, marker: UInt8) -> (value: Int, end: Int) {
         guard start < text.count, lowercased(text[start]) == marker else { return (0, start) }
@@ -79,7 +78,7 @@ enum NumberScanner {
             }
             place += 1
         }
-        // "0x" alone is a zero and a letter behind it.
+        // "0x" alone is a zero followed by a letter.
         if !hasDigits { return nil }
         let (written, end) = exponent(text, at: place, marker: UInt8(ascii: "p"))
         let power = scale + written
@@ -180,7 +179,7 @@ enum NumberScanner {
 
     // MARK: integers
 
-    /// An unsigned integer at the beginning of `text` as `strtoul` reads it: blanks and a sign before it, "0x" before base 16;
+    /// An unsigned integer at the beginning of `text` as `strtoul` reads it: spaces and a sign before it, "0x" before base 16;
     /// what is too large counts as the largest, and a minus counts from 2^64 down.
     static func unsigned(_ text: ByteView, radix: Int) -> (value: UInt64, end: Int)? {
         var place = 0

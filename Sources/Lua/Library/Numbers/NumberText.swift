@@ -4,7 +4,7 @@ import Base
 package enum NumberText {
     /// Significant digits that `tostring` and `..` give.
     static let precision = 14
-    /// Room that is enough for `precisionMax` digits with all that stands around them.
+    /// A buffer size that fits `precisionMax` digits with sign, point and exponent.
     static let bytesMax = 120
     static let precisionMax = 99
 
@@ -50,7 +50,7 @@ package enum NumberText {
                 return writer.count
             }
         }
-        // Which sign no number has depends on the processor; this is what most show for 0/0.
+        // The sign of a NaN depends on the CPU; most print a minus for 0/0.
         if number.sign == .minus || number.isNaN { writer.append(UInt8(ascii: "-")) }
         if number.isFinite {
             writer.append(general: number.magnitude, precision: precision, keepsZeros: false, marker: UInt8(ascii: "e"))
@@ -60,7 +60,7 @@ package enum NumberText {
         return writer.count
     }
 
-    /// Reads a whole text as a number, as Lua converts strings: blanks around it are fine, "0x" makes it hexadecimal, a zero byte
+    /// Reads a whole text as a number, as Lua converts strings: spaces around it are fine, "0x" makes it hexadecimal, a zero byte
     /// ends it. nil for anything else.
     package static func parse(_ text: ByteView) -> Double? {
         if let value = parseDigits(text) { return value }
@@ -94,8 +94,8 @@ package enum NumberText {
 }
 
 extension Heap {
-    /// Counts what it takes to make a text of a number, or a number of a text. Few digits and common sizes cost nothing more; for the
-    /// others large integers are needed, which take some thousand times as long as an instruction.
+    /// Charges for converting between a number and text. Short numbers of ordinary size are free. The others need big integers,
+    /// which cost thousands of instructions.
     func charge(conversionOf number: Double, digits: Int = 0) {
         if number == 0 || !number.isFinite { return }
         if digits > 17 || number.exponent < -36 || number.exponent > 100 { charge(bytes: 1 << 16) }

@@ -28,7 +28,7 @@ struct RawWriter {
         for index in 0..<sign.utf8CodeUnitCount { append(sign.utf8Start[index]) }
     }
 
-    /// Puts `times` equal bytes in front of what stands at `place`.
+    /// Inserts `times` copies of a byte at `place`.
     mutating func insert(_ byte: UInt8, count times: Int, at place: Int) {
         check(place <= count && times <= space.count - count, "there is room for the text")
         let start = space.baseAddress.unsafelyUnwrapped + place

@@ -1,6 +1,6 @@
 import Base
 
-/// What stands for one byte in a pattern: a byte, `.`, `%a` or `[set]`.
+/// A pattern item that matches one byte: a literal, `.`, `%a` or `[set]`.
 struct PatternItem {
     private enum Kind {
         case any, byte, letter, set
@@ -10,9 +10,9 @@ struct PatternItem {
     /// The byte, or the letter of a class.
     private let byte: UInt8
     private let isInverted: Bool
-    /// What stands between the brackets of a set, without a `^`.
+    /// The bytes between the brackets of a set, without a `^`.
     private let set: ByteView
-    /// Where the pattern goes on.
+    /// The position of the next item in the pattern.
     let end: Int
 
     private init(_ kind: Kind, byte: UInt8 = 0, isInverted: Bool = false, set: ByteView, end: Int) {
@@ -66,7 +66,7 @@ struct PatternItem {
         }
     }
 
-    /// Where the bytes end that match, from `start` on.
+    /// The end of the run of matching bytes that begins at `start`.
     func end(of subject: ByteView, from start: Int) -> Int {
         var end = start
         switch kind {
@@ -101,7 +101,7 @@ struct PatternItem {
         while place < set.count {
             let first = set[place]
             if first == UInt8(ascii: "%") {
-                // A "%" at the very end (behind a range) stands in front of the bracket that closes the set.
+                // A trailing "%" (after a range) escapes the set's closing bracket.
                 if PatternItem.isIn(candidate, class: place + 1 < set.count ? set[place + 1] : UInt8(ascii: "]")) { return true }
                 place += 2
             } else if place + 2 < set.count, set[place + 1] == UInt8(ascii: "-") {
@@ -115,7 +115,7 @@ struct PatternItem {
         return false
     }
 
-    /// Whether a byte is in the class of a letter; a capital letter stands for all the others, and what is no class for itself.
+    /// Whether a byte is in the class that a letter names. A capital letter is the complement, and any other byte matches itself.
     private static func isIn(_ candidate: UInt8, class letter: UInt8) -> Bool {
         let isIn: Bool
         switch lowercased(letter) {

@@ -1,7 +1,7 @@
 import Base
 
-/// Matches Lua's patterns by backtracking, with a stack of its own: what is still to be tried is as deep as the pattern is long.
-/// Every step is charged to the run, and one match that needs too many ends with an error instead of holding up the machine.
+/// Matches Lua's patterns by backtracking, with an explicit stack whose depth is bounded by the pattern's length. Every step is
+/// charged to the run, and one match that needs too many ends with an error instead of holding up the machine.
 struct PatternMatcher {
     /// Captures that a pattern may have.
     static let capturesMax = 32
@@ -12,23 +12,23 @@ struct PatternMatcher {
     struct Capture {
         /// The number of bytes of a capture that isn't closed yet.
         static let open: Int32 = -1
-        /// The number of bytes of `()`, which stands for its place.
+        /// The length that marks a position capture, `()`.
         static let place: Int32 = -2
 
         var start: Int32 = 0
         var count: Int32 = 0
     }
 
-    /// What happens when the way taken leads nowhere.
+    /// A backtracking point: what to do when the current attempt fails.
     private struct Alternative {
         enum Kind: UInt8 {
             /// A capture is forgotten.
             case unopen
             /// Capture number `subject` is open again.
             case unclose
-            /// The pattern goes on at `item` from `subject` on.
+            /// Continue with `item` at position `subject`.
             case skip
-            /// One repetition fewer than `count` from `subject` on, then the pattern goes on at `item`.
+            /// Retry with one repetition fewer than `count` from `subject`, then continue with `item`.
             case fewer
             /// One byte more for the repeated `item`.
             case more
@@ -46,13 +46,13 @@ struct PatternMatcher {
     let pattern: ByteView
     /// The byte that every match begins with, or -1.
     private let firstByte: Int
-    /// Else the bytes that one can begin with, where that is known: a bit for each.
+    /// Otherwise, if known, a bitmap of the bytes that a match can begin with.
     private var firstBytes: InlineArray<4, UInt64>?
-    /// Places that were given without knowing them.
+    /// The number of start positions tried without `firstBytes`.
     private var guesses = 0
-    /// So many of them, and it pays to know.
+    /// After this many, computing `firstBytes` pays off.
     private static let guessesMax = 32
-    /// Steps of all matches of this value.
+    /// The total steps of all matches by this matcher.
     private(set) var stepsTotal = 0
     private var steps = 0
     private var stepsLimit = 0
@@ -73,7 +73,8 @@ struct PatternMatcher {
         machine.heap.charge(bytes: pattern.count)
     }
 
-    /// The bytes that match a class or a set which the pattern begins with, if it can't be left out. A wrong one is no matter here.
+    /// The bytes matched by the pattern's first item, if that is a mandatory class or set. A malformed item gives nil here and an
+    /// error later.
     private static func firstBytes(_ pattern: ByteView, _ heap: Heap) -> InlineArray<4, UInt64>? {
         if pattern.isEmpty { return nil }
         if pattern[0] == UInt8(ascii: "%") {
@@ -105,7 +106,7 @@ struct PatternMatcher {
         return Int(pattern[0])
     }
 
-    /// The next place, at or behind `start`, where a match can begin; nil where there is none.
+    /// The next place, at or after `start`, where a match can begin; nil where there is none.
     @inline(__always)
     mutating func nextStart(_ start: Int) -> Int? {
         if start > subject.count { return nil }
@@ -220,7 +221,7 @@ struct PatternMatcher {
 
     // MARK: items
 
-    /// An item for one byte, with what may stand behind it: `*`, `+`, `-` or `?`.
+    /// A single-byte item with its optional quantifier: `*`, `+`, `-` or `?`.
     @inline(__always)
     private mutating func matchSingle(_ place: inout Int, _ start: inout Int) throws(Failure) -> Bool {
         let item = try PatternItem(pattern, at: start)
@@ -340,7 +341,7 @@ struct PatternMatcher {
             throw .message("invalid capture index")
         }
         let (start, count) = (Int(captures[index].start), Int(captures[index].count))
-        // A place has no bytes that could stand here again.
+        // A position capture has no bytes to match.
         if count < 0 || subject.count - place < count { return false }
         try spend(count >> 4)
         if !subject.slice(start, count).equals(subject.slice(place, count)) { return false }

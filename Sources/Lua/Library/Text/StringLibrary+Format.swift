@@ -32,7 +32,7 @@ extension StringLibrary {
         try text.append(format.dropFirst(place))
     }
 
-    /// Reads what stands behind a "%".
+    /// Parses the directive after a "%".
     private static func readDirective(_ format: ByteView, _ place: inout Int) throws(Failure) -> FormatDirective {
         var directive = FormatDirective()
         let start = place
@@ -82,7 +82,7 @@ extension StringLibrary {
             text.commit(writer.count)
         case UInt8(ascii: "o"), UInt8(ascii: "u"), UInt8(ascii: "x"), UInt8(ascii: "X"):
             let number = try call.number(argument)
-            // Numbers from 2^63 on have their own way to 64 bits; negative ones count from 2^64 down.
+            // Numbers from 2^63 on need their own conversion to 64 bits. Negative numbers wrap around.
             let bits: UInt64
             if number < 0x1p63 {
                 bits = UInt64(bitPattern: Int64(try call.integer(argument)))
@@ -111,7 +111,7 @@ extension StringLibrary {
         }
     }
 
-    /// A zero byte ends what C prints: nothing of it and of the blanks behind it is left.
+    /// In C a zero byte ends the output, so neither it nor the padding after it is appended.
     private static func appendCharacter(_ byte: UInt8, _ directive: FormatDirective, _ text: inout TextBuilder) throws(Failure) {
         let blanks = directive.width - 1
         if !directive.isLeftAligned { try text.append(UInt8(ascii: " "), count: blanks) }
@@ -121,7 +121,7 @@ extension StringLibrary {
     }
 
     private static func appendText(_ whole: ByteView, _ directive: FormatDirective, _ text: inout TextBuilder) throws(Failure) {
-        // Long texts are taken as they are; of others a zero byte is the end.
+        // As in Lua, a long string is copied whole, and a shorter one ends at a zero byte.
         if directive.precision == nil && whole.count >= 100 { return try text.append(whole) }
         let shown = whole.slice(0, min(whole.count, directive.precision ?? whole.count))
         let count = shown.firstIndex(of: 0) ?? shown.count

@@ -2,7 +2,7 @@ import Base
 
 /// `find`, `match` and `gmatch`.
 ///
-/// A search that takes long goes on in another step, between which the machine may pause.
+/// A long search is split into steps, between which the machine may pause.
 extension StringLibrary {
     /// Steps of matching after which the machine gets a chance to pause.
     static let stepsPerTurn = 1 << 20
@@ -46,7 +46,7 @@ extension StringLibrary {
         call.push(Value.nil)
     }
 
-    /// Whether a pattern is more than the bytes to be found. A zero byte ends the look, as it ends a pattern.
+    /// Whether a pattern has special characters before its first zero byte, which ends a pattern.
     private static func hasSpecials(_ pattern: ByteView) -> Bool {
         for index in 0..<pattern.count {
             switch pattern[index] {
@@ -92,7 +92,7 @@ extension StringLibrary {
 }
 
 extension Call {
-    /// Lets the machine pause or collect if it is time, and then goes on with `step`. What was pushed is kept.
+    /// Lets the machine pause or collect if it is time, and then continues with `step`. What was pushed is kept.
     mutating func pause(step: Int) { run(machine.state.pointee.rest, [], step: step) }
 }
 

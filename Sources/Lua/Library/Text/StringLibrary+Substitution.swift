@@ -2,7 +2,7 @@ import Base
 
 /// `gsub`.
 extension StringLibrary {
-    /// Steps of `gsub`: what `call.step` is when it goes on.
+    /// The values of `call.step` with which `gsub` resumes.
     private enum Step {
         static let afterPause = 1
         static let afterCall = 2
@@ -72,7 +72,7 @@ extension StringLibrary {
         try state.finish(&call)
     }
 
-    /// What stands for the match; `.true` where that is appended already, nil where a function was asked.
+    /// The replacement for the match. `.true` if it is already appended; nil if a Lua function must be called first.
     private static func replacement(_ call: inout Call, _ state: inout Substitution) throws(Failure) -> Value? {
         let (start, end) = (state.place, state.end)
         if state.replacement.isString {
@@ -107,7 +107,7 @@ extension StringLibrary {
     }
 }
 
-/// A substitution under way. Its state lies on the stack while a function is asked for a replacement.
+/// A substitution in progress. Its state is saved on the Lua stack while a replacement function runs.
 private struct Substitution {
     let replacement: Value
     let isAnchored: Bool
@@ -132,7 +132,7 @@ private struct Substitution {
         call.push(end)
     }
 
-    /// Appends what stands for the match, nil and false meaning the match itself, and goes behind it.
+    /// Appends a replacement (nil and false keep the match itself) and advances past the match.
     mutating func append(_ value: Value) throws(Failure) {
         let subject = matcher.subject
         if let string = value.string {
@@ -148,7 +148,7 @@ private struct Substitution {
         if end > place {
             place = end
         } else {
-            // Behind an empty match one byte stays as it is.
+            // After an empty match, copy one byte unchanged.
             if place < subject.count { try text.append(subject[place]) }
             place += 1
         }
@@ -156,14 +156,14 @@ private struct Substitution {
 
     /// Appends a replacement with its captures: "%1" to "%9", "%0" for the whole match.
     mutating func appendTemplate(_ template: ByteView) throws(Failure) {
-        // What it stands for may be empty, and it is read for every match.
+        // Charge for reading the template, which happens for every match even if the output is empty.
         text.heap.charge(bytes: template.count * 4)
         try text.heap.requireInstructions()
         var start = 0
         while let percent = template.firstIndex(of: UInt8(ascii: "%"), from: start) {
             try text.append(template.slice(start, percent - start))
             start = min(percent + 2, template.count)
-            // Lua finds a zero byte behind the end.
+            // Lua reads the terminating zero byte past the end.
             let byte = percent + 1 < template.count ? template[percent + 1] : 0
             if !ASCIIClass.isDigit(byte) {
                 try text.append(byte)

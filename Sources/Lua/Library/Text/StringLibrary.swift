@@ -72,7 +72,7 @@ enum StringLibrary {
         let result = call.heap.makeString(count: bytes)
         let start = result.object + ByteString.bytesOffset
         start.copyMemory(from: text.view.start, byteCount: text.count)
-        // What is there is doubled.
+        // Double the filled part each time.
         var done = text.count
         while done < bytes {
             let more = min(done, bytes - done)
@@ -101,7 +101,7 @@ enum StringLibrary {
         let result = call.heap.makeString(count: call.count)
         let bytes = (result.object + ByteString.bytesOffset).assumingMemoryBound(to: UInt8.self)
         for index in 0..<call.count {
-            // Whoever fails here leaves a string that nobody sees.
+            // If an argument is invalid, the partly filled string is never seen.
             bytes[index] = 0
             let code = Int32(truncatingIfNeeded: try call.integer(index))
             guard let byte = UInt8(exactly: code) else { throw .argument(index, "invalid value") }

@@ -1,8 +1,8 @@
 import Base
 
-/// Finds a text in another in a time that their lengths bound, not their product.
+/// Substring search in time linear in the two lengths.
 enum TextSearch {
-    /// Place of the first `needle` in `text` at or behind `from`.
+    /// Place of the first `needle` in `text` at or after `from`.
     static func firstIndex(of needle: ByteView, in text: ByteView, from: Int, _ heap: Heap) throws(Failure) -> Int? {
         if needle.isEmpty { return from }
         if needle.count == 1 { return text.firstIndex(of: needle[0], from: from) }
@@ -29,7 +29,7 @@ enum TextSearch {
     ) throws(Failure) -> Int? {
         let bytes = needle.count * 4
         try heap.requireRoom(forString: bytes)
-        // For each beginning of the needle: how long its longest end is that is a beginning, too.
+        // For each prefix of the needle, the length of its longest proper suffix that is also a prefix.
         let borders = heap.state.pointee.allocator.allocate(bytes).bindMemory(to: Int32.self, capacity: needle.count)
         defer { heap.state.pointee.allocator.deallocate(borders, bytes) }
         borders[0] = 0
