@@ -57,6 +57,53 @@ import Testing
         #expect(digests.allSatisfy { $0 == digests[0] }, sourceLocation: sourceLocation)
     }
 
+    /// These commands are not refused for lack of memory, but each call stores a new name.
+    @Test(arguments: [
+        "redis.call('SET', 'k', 1) redis.call('RENAME', 'k', name .. i)", "redis.call('XAUTOCLAIM', 's', 'g', name .. i, 0, 0)",
+        "redis.call('SADD', 'set', 1) redis.call('SMOVE', 'set', name .. i, 1)",
+    ])
+    func aScriptCannotFillMemoryWithNames(body: String) throws {
+        limit(8)
+        #expect(ask("XGROUP CREATE s g 0 MKSTREAM") == "+OK\r\n")
+        let script = "local name = string.rep('x', 100000) for i = 1, 100 do \(body) end"
+        #expect(cluster.ask("EVAL \"\(script)\" 0", follower, milliseconds: 200).hasPrefix("-OOM"))
+        #expect(try state().usedMemory < 8 << 20)
+        expectEqualReplicas()
+    }
+
+    /// Connects 20 clients that send `first`, has a script send them 500 kB each, and returns what they then receive.
+    private func fanOut(_ first: String, _ call: String) -> [(reply: String, isClosed: Bool)] {
+        limit(8)
+        let clients = (0..<20).map { _ in cluster.connect(follower) }
+        for client in clients { cluster.send(first + "\r\n", client, follower) }
+        cluster.run(milliseconds: 20)
+        for client in clients { _ = cluster.take(client, follower) }
+        let script = "redis.call(\(call), string.rep('x', 500000))"
+        #expect(cluster.ask("EVAL \"\(script)\" 0", leader, milliseconds: 50) == "$-1\r\n")
+        return clients.map { (cluster.take($0, follower), follower.closed.contains($0.rawValue)) }
+    }
+
+    @Test func subscribersAreClosedWhenTheirCopiesDoNotFit() {
+        let results = fanOut("SUBSCRIBE channel", "'PUBLISH', 'channel'")
+        #expect(results.allSatisfy { $0.isClosed != ($0.reply.utf8.count > 500_000) })
+        #expect((1...8).contains(results.count { !$0.isClosed }))
+    }
+
+    @Test func blockedReadersAreRefusedWhenTheirCopiesDoNotFit() {
+        let results = fanOut("XREAD BLOCK 0 STREAMS s $", "'XADD', 's', '*', 'f'")
+        #expect(results.allSatisfy { $0.reply.hasPrefix("-OOM") != ($0.reply.utf8.count > 500_000) })
+        #expect((1...8).contains(results.count { $0.reply.utf8.count > 500_000 }))
+    }
+
+    @Test func largeRequestsOfSeveralClientsShareOneLimit() {
+        limit(32)
+        let clients = (0..<10).map { _ in cluster.connect(follower) }
+        let front = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$9000000\r\n" + String(repeating: "x", count: 3 << 20)
+        for client in clients { cluster.send(front, client, follower) }
+        cluster.run(milliseconds: 20)
+        #expect((6...9).contains(clients.count { cluster.take($0, follower).hasPrefix("-OOM") }))
+    }
+
     @Test func maxmemoryRefusesGrowthUntilDataIsDeleted() throws {
         fill("k", 50)
         #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 20_000)") == "+OK\r\n")

@@ -202,7 +202,12 @@ extension Execution {
                 writer.error("ERR this command is not carried out any more")
             }
         }
-        deliveries.reply(to: waiter.client, version: waiter.version) { writer in
+        // Each blocked XREAD gets its own copy of a new entry, which is then copied once more into its connection.
+        var bytesMax: Int = .max
+        if waiter.once == nil, case .command(let command) = table.resolve(waitingArguments), !command.flags.contains(.write) {
+            bytesMax = budget.workBytes / 2
+        }
+        deliveries.reply(to: waiter.client, version: waiter.version, bytesMax: bytesMax) { writer in
             blocking.handover = 0
             if let id = waiter.once { once(id, writer, carryOut) } else { carryOut(writer) }
             return blocking.handover

@@ -117,6 +117,10 @@ extension Execution {
         // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
         scriptMemory.hold(bytes: 2 * MemoryBudget.overheadBytes)
         if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptMemory.hold(bytes: words[index].count) } }
+        // A write that is never refused may still store a name: a key (RENAME, SMOVE) or a consumer (XAUTOCLAIM).
+        if command.growthFactor == 0 && command.flags.contains(.write) {
+            scriptMemory.hold(bytes: (1..<words.count).reduce(0) { max($0, words[$1].count) })
+        }
         if scriptMemory.heldBytes > budget.workBytes {
             return !refuse(workError(needed: scriptMemory.heldBytes, available: budget.workBytes), reply)
         }

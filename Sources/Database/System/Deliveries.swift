@@ -62,7 +62,9 @@ package final class Deliveries {
 
     /// Lets `body` write the reply to a blocked command. The reply is discarded unless the client is local. `body` returns the id
     /// of its pending delivery, or 0.
-    func reply(to client: ClientReference, version: RESPVersion, _ body: (ReplyWriter) -> UInt64) {
+    ///
+    /// - Parameter bytesMax: the reply is replaced with an error if more than this is waiting for other clients. Only for reads.
+    func reply(to client: ClientReference, version: RESPVersion, bytesMax: Int = .max, _ body: (ReplyWriter) -> UInt64) {
         let isHere = reaches(client)
         note(awaitedBy: client.owner)
         // Use a separate buffer, because the command may append other deliveries to `bytes` meanwhile.
@@ -70,6 +72,10 @@ package final class Deliveries {
         changer = isHere ? client.connection : 0
         let handover = body(ReplyWriter(output, version: version, discards: !isHere))
         changer = nil
+        if isHere && !output.isEmpty && bytes.count > bytesMax {
+            output.removeAll()
+            ReplyWriter(output, version: version).error(text: Execution.replyTooLarge(limit: bytesMax, wasExecuted: false))
+        }
         if isHere && !output.isEmpty {
             let start = bytes.count
             bytes.append(output.view)

@@ -28,6 +28,11 @@ final class ClientTable: NodeComponent {
     private var measuredLimit: Int = MemoryBudget.unlimited
     private var unsent: [ConnectionID: Int] = [:]
     private var unsentBytes: Int = 0
+    /// The same for large inputs that are still arriving.
+    private var largeInputs: [ConnectionID: Int] = [:]
+    private var largeInputBytes: Int = 0
+    /// Messages written in this turn. Every subscriber gets its own copy.
+    private var pushedBytes: Int = 0
 
     init(_ context: NodeContext) {
         self.context = context
@@ -50,6 +55,7 @@ final class ClientTable: NodeComponent {
     func remove(_ id: ConnectionID) -> ClientConnection? {
         guard let removed = connections.removeValue(forKey: id.rawValue) else { return nil }
         noteUnsent(nil, of: id)
+        noteLargeInput(nil, of: id)
         return removed
     }
 
@@ -142,6 +148,20 @@ final class ClientTable: NodeComponent {
     func setMemoryLimit(_ bytes: Int) {
         (measuredLimit, memoryLimit, unsentBytes) = (bytes, bytes, 0)
         unsent.removeAll()
+        largeInputs.removeAll()
+        largeInputBytes = 0
+    }
+
+    /// Counts a message for a subscriber. False if there is no memory for it.
+    func admitsPush(bytes: Int) -> Bool {
+        if pushedBytes + bytes > memoryLimit { return false }
+        pushedBytes += bytes
+        return true
+    }
+
+    private func noteLargeInput(_ bytes: Int?, of client: ConnectionID) {
+        largeInputBytes += (bytes ?? 0) - (largeInputs[client] ?? 0)
+        largeInputs[client] = bytes
     }
 
     private func noteUnsent(_ bytes: Int?, of client: ConnectionID) {
@@ -207,9 +227,11 @@ final class ClientTable: NodeComponent {
 
     private func enforceInputLimit(_ connection: ClientConnection) {
         let configured: Int = context.options.limits.clientInputBytesMax
+        noteLargeInput(nil, of: connection.id)
+        let available: Int = max(MemoryReport.workBytesMin, memoryLimit - largeInputBytes)
         // The input itself has lowered `memoryLimit` by a quarter of its size.
-        let bytesMax: Int = min(configured, memoryLimit + connection.input.count / 3)
-        if connection.input.count <= bytesMax { return }
+        let bytesMax: Int = min(configured, available + connection.input.count / 3)
+        if connection.input.count <= bytesMax { return noteLargeInput(connection.input.count, of: connection.id) }
         if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
             replyError(
                 connection,
@@ -283,6 +305,7 @@ final class ClientTable: NodeComponent {
     }
 
     func finishTurn() {
+        pushedBytes = 0
         for (id, afterOutput) in context.effects.closeClients where afterOutput { self[id]?.isLeaving = true }
         for id in context.effects.clientOutput { self[id]?.isListedForOutput = false }
     }

@@ -92,6 +92,7 @@ final class Subscribers: NodeComponent {
         guard let connection = clients.open(number), !isMuted(connection) else { return }
         let start: Int = connection.output.count
         if start == 0 || connection.leftThrough == nil { connection.leftThrough = sequenceBeforeTurn }
+        if !clients.admitsPush(bytes: message.count) { return closeForMemory(connection, messageBytes: message.count) }
         connection.output.append(message)
         if !connection.registeredName.isEmpty {
             pushedThrough = replica.machine.changes
@@ -108,6 +109,15 @@ final class Subscribers: NodeComponent {
         } else if connection.slowSince != nil {
             connection.slowSince = nil
         }
+    }
+
+    private func closeForMemory(_ connection: ClientConnection, messageBytes: Int) {
+        context.log(
+            .warning,
+            "closed subscriber \(connection.address): its copy of a message of \(messageBytes) bytes does not fit into the "
+                + "\(MemoryBudget.text(clients.memoryLimit)) of memory that this node can spare for messages")
+        connection.hasLostOutput = true
+        clients.closeForOutputLimit(connection)
     }
 
     /// The sequence number up to which messages are delivered. Those of a suspended script wait for its end.
