@@ -1,10 +1,10 @@
 import Base
 import Consensus
 import DistributedSnapshot
-import Storage
 import Testing
 
 @testable import Node
+@testable import Storage
 
 /// What a node keeps, and for how long: the log behind its state files, files that somebody reads, a fetch that is interrupted. Each case was once
 /// a mutation that no other test noticed.
@@ -194,6 +194,23 @@ import Testing
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
         #expect(cluster.take(client, machine) == "+OK\r\n" && machine.disk.files[first.name] == nil)
+    }
+
+    @Test func anAbortedDebugReloadReleasesItsLogRead() throws {
+        let cluster = try cluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        write(5, machine, cluster)
+        let node = try #require(machine.node)
+        cluster.holds = { _, action in self.isRead(action) }
+        let client = cluster.connect(machine)
+        cluster.send("DEBUG RELOAD NOSAVE\r\n", client, machine)
+        cluster.run(milliseconds: 5)
+        try #require(node.components.disk.log.reads.count == 1)
+        node.components.verifier.abort("ERR aborted")
+        cluster.holds = { _, _ in false }
+        cluster.run(milliseconds: 5)
+        #expect(node.components.disk.log.reads.isEmpty)
     }
 
     @Test func aPartIsNotRemovedWhileAClientFetchesIt() throws {

@@ -13,6 +13,8 @@ final class ReloadVerifier: NodeComponent {
     private var running: SelfCheck?
     /// A request that waits for a state file that reaches this index.
     private var pending: (client: ConnectionID, index: LogIndex)?
+    /// Log reads of aborted requests. The log keeps a segment until its reads are over.
+    private var abandonedReads: [UInt64] = []
 
     init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ scripts: ScriptSupervisor, _ store: StateFileStore) {
         self.context = context
@@ -85,7 +87,7 @@ final class ReloadVerifier: NodeComponent {
     }
 
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {
-        guard let reload = running, reload.reading == operation else { return false }
+        guard let reload = running, reload.reading == operation else { return forgetAbandoned(operation) }
         reload.reading = nil
         do throws(StorageError) {
             reload.take(try disk.log.entriesRead(number: operation, bytes: bytes).entries)
@@ -97,9 +99,16 @@ final class ReloadVerifier: NodeComponent {
     }
 
     func diskRefused(_ operation: UInt64, _ reason: String) -> Bool {
-        guard running?.reading == operation else { return false }
+        guard let reload = running, reload.reading == operation else { return forgetAbandoned(operation) }
+        reload.reading = nil
         disk.log.forgetRead(operation)
         logIsUnreadable(reason)
+        return true
+    }
+
+    private func forgetAbandoned(_ operation: UInt64) -> Bool {
+        guard let position = abandonedReads.firstIndex(of: operation) else { return false }
+        disk.log.forgetRead(abandonedReads.remove(at: position))
         return true
     }
 
@@ -117,6 +126,7 @@ final class ReloadVerifier: NodeComponent {
 
     private func finish(error: String?) {
         guard let client = running?.connection ?? pending?.client else { return }
+        if let operation = running?.reading { abandonedReads.append(operation) }
         (running, pending) = (nil, nil)
         replica.sink.complete(client, error: error)
     }
