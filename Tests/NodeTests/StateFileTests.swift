@@ -228,7 +228,7 @@ import Testing
         let replies = cluster.take(client, machine)
         #expect(
             replies.hasPrefix("+OK\r\n+Background saving started\r\n-ERR Background save already in progress\r\n"), "\(replies)")
-        #expect(replies.hasSuffix("-ERR syntax error\r\n"))
+        #expect(replies.hasSuffix("+Background saving scheduled\r\n-ERR syntax error\r\n"))
         cluster.send("INFO persistence\r\n", client, machine)
         cluster.run(milliseconds: 20)
         let text = cluster.take(client, machine)

@@ -40,7 +40,7 @@ struct PersistenceCommands: LocalCommandFamily {
         if store.writing != nil || store.isWanted {
             if !isScheduled { return replyError("ERR Background save already in progress") }
             store.isWanted = true
-            return reply("Background saving scheduled")
+            return connection.writer.simple("Background saving scheduled")
         }
         beginStateFile()
         connection.writer.simple("Background saving started")
