@@ -12,7 +12,7 @@ package struct DerivedState: Equatable, Sendable {
     package let version: ClusterVersion
 }
 
-/// What the simulator's checkers and the tests look at, between events.
+/// What the simulator's checkers and the tests look at or set up, between events.
 extension Node {
     /// A copy of the Raft state.
     package var raft: Raft { components.replica.raft }
@@ -57,6 +57,9 @@ extension Node {
     }
 
     // MARK: clients
+
+    /// Gives a new connection the state that it has after a read index, so that a scenario controls the turn of its first command.
+    package func confirmUsers(for connection: ConnectionID) { components.clients[connection]?.login.confirmed = .max }
 
     package var hasSubscribers: Bool { !components.subscribers.all.isEmpty }
     package var forgottenClient: ConnectionID? { components.blocked.forgottenClient }

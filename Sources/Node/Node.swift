@@ -51,6 +51,9 @@ package final class Node {
         endTurn()
     }
 
+    /// While a client's transaction is suspended in a script, the state machine refers back to the components.
+    deinit { components.replica.machine.forgetHost() }
+
     private func start(_ recovered: RecoveredNode) {
         let (log, raft) = (recovered.log, components.replica.raft)
         log.append(incarnation: incarnation)

@@ -40,10 +40,8 @@ private struct Client {
     private func start(_ count: UInt32 = 3, _ configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> (
         MiniCluster, Int
     ) {
-        let cluster = try MiniCluster(count) {
-            $0.access.confirmsLogins = true
-            configure(&$0)
-        }
+        let cluster = try MiniCluster(count, configure: configure)
+        cluster.confirmsLogins = true
         let leader = cluster.elect()
         cluster.run(milliseconds: 60)
         return (cluster, leader)
@@ -241,9 +239,9 @@ private struct Client {
 
     @Test func theFirstPasswordCountsFromTheStartAndOnlyOnce() throws {
         let cluster = try MiniCluster(1) {
-            $0.access.confirmsLogins = true
             $0.access.begin(withPassword: Array("first".utf8), commands: .standard)
         }
+        cluster.confirmsLogins = true
         #expect(Client(cluster, 0)("SET k 1;AUTH first;CONFIG SET requirepass second", milliseconds: 800) == "\(noAuth) +OK +OK")
         cluster.crash(0)
         try cluster.start(cluster.machines[0])

@@ -56,6 +56,8 @@ final class MiniCluster {
     private var wires: [String: (machine: Int, link: PeerLinkID)] = [:]
     private var nextLink: UInt64 = 1
     private var nextClient: UInt64 = 1
+    /// Whether a new connection waits for a read index. Most tests send a command and then stop messages or disks at once.
+    var confirmsLogins = false
     /// Whether disk operations complete.
     var isDiskRunning = true
     /// Machines that take no turns.
@@ -109,8 +111,6 @@ final class MiniCluster {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
             }, commands: .standard)
         options.log.segmentBytes = 1 << 18
-        // Tests send a command on a new connection and then stop messages or disks at once. Those of logins turn it on.
-        options.access.confirmsLogins = false
         configure(&options)
         machine.node = try Node(
             options: options, identity: NodeIdentity(clusterID: clusterID, nodeID: machine.id, salt: 7),
@@ -142,6 +142,7 @@ final class MiniCluster {
         nextClient += 1
         let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000")
         machine.node?.handle(opened, now: clocks(machine), into: &machine.effects)
+        if !confirmsLogins { machine.node?.confirmUsers(for: id) }
         return id
     }
 

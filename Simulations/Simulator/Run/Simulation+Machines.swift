@@ -64,8 +64,6 @@ extension Simulation {
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
         result.raft = options.raft
         result.raft.id = machine.id
-        // Without it a connection's first command is proposed in the turn in which it comes, which scenarios and planted faults count on.
-        result.access.confirmsLogins = options.planted == nil && !options.faultWeights.isEmpty || options.guestCount > 0
         result.log = options.log
         result.limits = options.limits
         result.absentAfter = options.absentAfter
@@ -277,6 +275,8 @@ extension Simulation {
             link.ends[1] = .server(machine: machine.index, run: machine.run, id: id)
             let address = "client:\(link.number)"
             node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
+            // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
+            if (options.planted != nil || options.faultWeights.isEmpty) && options.guestCount == 0 { node.confirmUsers(for: id) }
         case .peerDialled(let link, let peer):
             let id = adopt(link, side: 0, machine)
             node.handle(.peerDialled(id, to: peer), now: now, into: &machine.effects)

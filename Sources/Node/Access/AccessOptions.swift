@@ -3,8 +3,6 @@ import Database
 
 /// What a node is told at its start about who may use it.
 package struct AccessOptions: Sendable {
-    /// Whether a login waits until the node has the cluster's present users (`Authenticator`). Only tests turn it off.
-    package var confirmsLogins = true
     /// Whether a cluster that begins with this node as its leader is in protected mode. For drivers whose clients have real addresses.
     package var protectsNewCluster = false
     /// Protected mode on this node, whatever the cluster's parameter is.

@@ -47,7 +47,7 @@ final class Authenticator: NodeComponent {
 
     /// Whether this node's users are up to date for the connection's current command.
     func isConfirmed(_ connection: ClientConnection) -> Bool {
-        (connection.login.command.place < connection.login.confirmed || !context.options.access.confirmsLogins)
+        connection.login.command.place < connection.login.confirmed
             && !users.awaitsFirstUsers
     }
 

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import Storage
 
-/// A node as INFO, the metrics, the dashboard and the local commands see it. They only read through it; a command that changes something is
-/// given that component explicitly.
+/// A node as INFO, the metrics, the dashboard and the local commands see it. It is meant for reading: a command that changes a component
+/// is given that component explicitly. Only the context and the state machine's local settings are changed through it.
 final class NodeView {
     /// A node that takes clients, at the address that one client can reach.
     struct ServingNode {

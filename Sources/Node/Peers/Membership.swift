@@ -120,8 +120,7 @@ final class Membership: NodeComponent {
         context.log(
             .notice,
             "node \(peer.id) " + (isCertain ? "was removed from the cluster" : "is not a member according to this node's log"))
-        guard let link = peer.link.flatMap({ transport.links[$0.rawValue] }) else { return }
-        if link.isOpen { transport.delegate.linkEnded(link, to: peer, isMember: false) }
+        guard let link = transport.releaseLink(ofRemoved: peer) else { return }
         if link.isOpen && isCertain { sendRemoval(of: peer.id, on: link) } else { transport.close(link) }
     }
 

@@ -52,6 +52,13 @@ final class PeerTransport: NodeComponent {
     /// Forgets a peer. Its link, if it has one, is for the caller to close.
     func remove(_ peer: Peer) { peers.removeAll { $0 === peer } }
 
+    /// Reports that a removed peer's link is no longer in use, and returns it for a last frame.
+    func releaseLink(ofRemoved peer: Peer) -> PeerLink? {
+        guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return nil }
+        if link.isOpen { delegate.linkEnded(link, to: peer, isMember: false) }
+        return link
+    }
+
     // MARK: dialling
 
     /// If the usual direction fails for long, the other node dials too. It may know an address that the first one lacks, or it may have been
