@@ -36,7 +36,7 @@ struct StateFileFuzz: FuzzTarget {
         var writer = StateFileWriter(
             name: FileName("state"), header: header, chunkBytes: 4096 << random.index(below: 2))
         let buffer = ByteBuffer()
-        if let record = machine.beginRecord() {
+        if let record = machine.openView() {
             while !record.encode(into: buffer, budgetBytes: 1 + random.index(below: 4000)) {}
         }
         buffer.view.withPieces(&random) { writer.append($0, to: .database) }

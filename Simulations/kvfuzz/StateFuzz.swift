@@ -18,7 +18,7 @@ struct StateFuzz: FuzzTarget {
         for _ in 0...random.index(below: 300) { _ = drawn.next() }
         if random.chance(1, in: 4) { drawn.beginInPieces() }
         let digest = drawn.machine.digest()
-        guard let record = drawn.machine.beginRecord() else { return .bad("no record is open, and none can be begun", input: []) }
+        guard let record = drawn.machine.openView() else { return .bad("no record is open, and none can be begun", input: []) }
         let output = ByteBuffer()
         let budget = 1 + random.index(below: 3000)
         while !record.encode(into: output, budgetBytes: budget) {

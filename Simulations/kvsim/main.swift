@@ -72,7 +72,7 @@ struct Request {
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         // The log of a real cluster has orders to scripts for stretches of this length.
-        if cut != nil { options.scriptStretch = NodeOptions.usualScriptStretch }
+        if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
         return options
     }

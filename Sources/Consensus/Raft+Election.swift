@@ -109,8 +109,8 @@ extension Raft {
     mutating func becomeCandidate(isTransfer: Bool) {
         check(configuration.isVoter(options.id), "only a voter campaigns")
         become(.candidate, leader: nil)
-        term = Term(term.rawValue + 1 + termsPassedOver)
-        termsPassedOver = 0
+        term = Term(term.rawValue + 1 + termsToSkip)
+        termsToSkip = 0
         vote = options.id
         pending.statusChanged = true
         isTransferCampaign = isTransfer

@@ -28,7 +28,7 @@ extension Raft {
         // ended.
         promises.removeAll { if case .voteResponse = $0.message.body { true } else { false } }
         pending.messages.removeAll { $0.body == .voteResponse(granted: true) }
-        pending.isWholeAgain = false
+        pending.isResyncComplete = false
         pending.statusChanged = true
         for peer in progress { send(.standing(isReturning: true), to: peer.peer) }
     }
@@ -125,7 +125,7 @@ extension Raft {
         isReturning = false
         if vote == nil { vote = leader }
         meets("readmitted")
-        pending.isWholeAgain = true
+        pending.isResyncComplete = true
         for peer in progress { send(.standing(isReturning: false), to: peer.peer) }
     }
 }

@@ -57,7 +57,7 @@ package struct Raft: Sendable {
     var withheld: LogIndex?
     /// How many terms this member's first campaign skips. If the disk may have lost a term that this member led, the caller picks
     /// a random number. Otherwise the member could lead that term again with different entries, which would break Log Matching.
-    package var termsPassedOver: UInt64 = 0
+    package var termsToSkip: UInt64 = 0
 
     // MARK: Durability (`Raft+Persistence`)
     /// The hard state of the latest write.

@@ -33,7 +33,7 @@ package struct RaftEffects: Sendable {
     /// `Raft.configuration` or `Raft.peerIDs` changed. The caller calls `Raft.peerReset` for each new peer once its link is open.
     package var membersChanged = false
     /// This member has finished resyncing after data loss. The caller writes that fact after `persist`.
-    package var isWholeAgain = false
+    package var isResyncComplete = false
     /// An entry that is committed here but that the leader lacks. The caller must exit, because continuing would lose data.
     package var contradiction: LogIndex?
 
@@ -51,7 +51,7 @@ package struct RaftEffects: Sendable {
         statusChanged = false
         becameLeader = false
         membersChanged = false
-        isWholeAgain = false
+        isResyncComplete = false
         contradiction = nil
     }
 

@@ -15,9 +15,9 @@
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in.
 // - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands (`Notice`) and
 //   fragments of large commands.
-// - `StateRecord` and `StateLoader` (`State/`): serialize a point-in-time view of the state incrementally while commands
+// - `StateView` and `StateLoader` (`State/`): serialize a point-in-time view of the state incrementally while commands
 //   continue, and load it again. A *state file* (a Raft snapshot) holds these bytes.
-// - `SystemRecordKind` and `Deliveries` (`System/`): *system keys*, which hold replicated state other than user data, and
+// - `SystemKeyKind` and `Deliveries` (`System/`): *system keys*, which hold replicated state other than user data, and
 //   messages that a command sends to other clients.
 // - `FormBorders` and `StoredForm` (`Forms/`): the sizes at which values change their encoding, for test generators.
 //

@@ -31,7 +31,7 @@ extension Node {
         if isResyncing { return nil }
         let tracked: [NodeID] = [id] + components.transport.peers.map(\.id) + components.absentNodes.removed.map(\.id)
         return DerivedState(
-            trackedNodes: machine.nodesWithRuns.filter(tracked.contains), version: components.replica.followedVersion)
+            trackedNodes: machine.nodesWithSessions.filter(tracked.contains), version: components.replica.followedVersion)
     }
 
     /// Something that the node still holds although everything is applied and no client waits; nil if there is nothing.
@@ -52,7 +52,7 @@ extension Node {
     package func memory(of peer: NodeID) -> PeerMemory { components.disk.log.memory(of: peer) }
 
     /// Whether this node would notice if a peer came back without its current incarnation, or as it was in an earlier one.
-    package func knowsRun(of node: NodeID, after earlier: Incarnation = Incarnation(0)) -> Bool {
+    package func knowsIncarnation(of node: NodeID, after earlier: Incarnation = Incarnation(0)) -> Bool {
         components.transport[node].map { $0.memory.run == $0.incarnation && $0.memory.run > earlier } ?? false
     }
 

@@ -31,7 +31,7 @@ package struct NodeOptions: Sendable {
     /// After this long, what it may have handed to its clients without saying so goes back. Longer than a living node stands still.
     package var goneAfter = Nanoseconds.milliseconds(30_000)
     /// Without a link with another node for this long, also the one of the two dials that is dialled else (`PeerTransport`).
-    package var forlornAfter = Nanoseconds.milliseconds(5_000)
+    package var reverseDialTimeout = Nanoseconds.milliseconds(5_000)
     /// How often the leader has the replicas compare their digests (`DigestCheck`); nil for never.
     package var digestCheckInterval: Nanoseconds? = .milliseconds(600_000)
     /// Where files were set aside that the node could not start from. Without a log it is then no new node, and begins no new cluster.
@@ -41,15 +41,15 @@ package struct NodeOptions: Sendable {
     /// How long clients may use what they keep (CLIENT TRACKING) while no leader is known, and so no changes.
     package var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
     /// Instructions that scripts go on for in one turn. No result depends on it.
-    package var scriptSlice = usualScriptSlice
-    package static let usualScriptSlice = 1_000_000
+    package var scriptSlice = defaultScriptSlice
+    package static let defaultScriptSlice = 1_000_000
     /// The driver's clock, the one thing that a node asks for within a turn: commands that a script calls may take longer than they count,
     /// so its slice also ends after `scriptTime`. Nil in simulations.
     package var scriptClock: (@Sendable () -> Instant)?
     static let scriptTime = Nanoseconds.milliseconds(20)
     /// Instructions after which a script in the log waits for an order (`ScriptOrders`). The same on all nodes of a cluster, in all its life.
-    package var scriptStretch = usualScriptStretch
-    package static let usualScriptStretch = 5_000_000
+    package var scriptQuota = defaultScriptQuota
+    package static let defaultScriptQuota = 5_000_000
     /// Of distributed snapshots; the node fills itself and its run in.
     package var snapshots: SnapshotOptions
 
@@ -94,7 +94,7 @@ package struct NodeLimits: Sendable {
     /// Commands between MULTI and EXEC, of all clients of the node.
     package var queuedBytesMax = 1 << 30
     /// A command that has more bytes of arguments than this goes through the log in pieces.
-    package var wholeBytesMax = 1 << 20
+    package var unfragmentedBytesMax = 1 << 20
     /// Bytes of a piece. Other clients' commands wait for the disks to write one or two.
     package var pieceBytesMax = 256 << 10
     /// Bytes that are on their way when no further piece is added.

@@ -54,7 +54,7 @@ struct ServerConfiguration {
     /// Delays from here on are kept by LATENCY; nil for none.
     private(set) var latencyThreshold: Nanoseconds?
     /// What may wait for clients that listen to channels.
-    private(set) var listenerLimits: OutputLimits
+    private(set) var subscriberLimits: OutputLimits
     /// Whether the times of commands are counted.
     private(set) var tracksLatency = true
 
@@ -62,7 +62,7 @@ struct ServerConfiguration {
 
     init() {
         parameters = Self.initial
-        listenerLimits = OutputLimits(of: "pubsub", in: ParameterTable.outputLimits)
+        subscriberLimits = OutputLimits(of: "pubsub", in: ParameterTable.outputLimits)
     }
 
     /// Position of the parameter with this name or alias, ignoring case.
@@ -134,7 +134,7 @@ struct ServerConfiguration {
         case "latency-monitor-threshold":
             let milliseconds = Int64(value) ?? 0
             latencyThreshold = milliseconds == 0 ? nil : .milliseconds(UInt64(min(milliseconds, Int64.max / 1_000_000)))
-        case "client-output-buffer-limit": listenerLimits = OutputLimits(of: "pubsub", in: value)
+        case "client-output-buffer-limit": subscriberLimits = OutputLimits(of: "pubsub", in: value)
         case "latency-tracking": tracksLatency = value == "yes"
         default: break
         }

@@ -51,7 +51,7 @@ package struct PointInTimeRecovery {
     ///   - allowsMinority: without a quorum, also go beyond what the nodes know to be committed.
     package init(
         _ nodes: [StoppedNode], to target: Target, allowsMinority: Bool, commands: CommandTable,
-        scriptStretch: Int = NodeOptions.usualScriptStretch
+        scriptQuota: Int = NodeOptions.defaultScriptQuota
     ) throws(PointInTimeRecoveryError) {
         try Self.requireOneCluster(nodes)
         let nodes = nodes.ordered {
@@ -68,11 +68,11 @@ package struct PointInTimeRecovery {
         if !hasQuorum && !allowsMinority && (target == .endOfLog || index > committed) {
             throw .noQuorum(counted: counted.ordered(), voters: voters, committed: committed)
         }
-        (machine, source) = try Self.rebuild(through: index, from: nodes, commands: commands, scriptStretch: scriptStretch)
+        (machine, source) = try Self.rebuild(through: index, from: nodes, commands: commands, scriptQuota: scriptQuota)
         do throws(StorageError) { leftOut = try Self.list(after: machine, in: best) } catch {
             throw .unreadable(best.identity.nodeID, error)
         }
-        machine.forgetRuns()
+        machine.resetSessions()
     }
 
     private static func requireOneCluster(_ nodes: [StoppedNode]) throws(PointInTimeRecoveryError) {
@@ -120,14 +120,14 @@ package struct PointInTimeRecovery {
 
     /// Nodes compact their logs at different times, so another node may reach further back than the most up-to-date one.
     private static func rebuild(
-        through index: LogIndex, from nodes: [StoppedNode], commands: CommandTable, scriptStretch: Int
+        through index: LogIndex, from nodes: [StoppedNode], commands: CommandTable, scriptQuota: Int
     ) throws(PointInTimeRecoveryError) -> (StateMachine, NodeID) {
         var failure: PointInTimeRecoveryError?
         for node in nodes where agrees(node, with: nodes[0], through: index) {
             let replay: Replay
             do throws(StorageError) {
                 guard let machine = try node.loadState(atOrBefore: index, commands: commands) else { continue }
-                machine.awaitOrders(afterEach: scriptStretch)
+                machine.awaitOrders(afterEach: scriptQuota)
                 replay = Replay(machine, through: index)
                 try node.forEachEntry(after: machine.appliedIndex) { replay.take($0) }
             } catch {

@@ -44,11 +44,11 @@ package struct Restoration {
     /// - Parameters:
     ///   - parts: those that are there, in any order. The database of one of them goes on as the restored state.
     ///   - allowsMissing: also where parts are missing.
-    ///   - scriptStretch: what the options of the cluster's nodes had.
+    ///   - scriptQuota: what the options of the cluster's nodes had.
     /// - Throws: when the parts are no cut, or not a whole one and that was not asked for.
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], allowsMissing: Bool = false,
-        scriptStretch: Int = NodeOptions.usualScriptStretch
+        scriptQuota: Int = NodeOptions.defaultScriptQuota
     ) throws(RestorationError) {
         let parts = parts.ordered { $0.part.run.node < $1.part.run.node }
         if parts.isEmpty { throw .noParts }
@@ -61,9 +61,9 @@ package struct Restoration {
         try Restoration.requireCommitted(parts, in: chosen.state, through: end)
         let entries = try Restoration.entries(of: chosen, through: end)
         machine = chosen.machine
-        machine.awaitOrders(afterEach: scriptStretch)
+        machine.awaitOrders(afterEach: scriptQuota)
         machine.apply(entries)
-        machine.forgetRuns()
+        machine.resetSessions()
         check(machine.appliedIndex == end, "a restored state is the one after the entry that was chosen")
         (source, entriesApplied) = (chosen.state.run.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)

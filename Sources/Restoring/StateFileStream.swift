@@ -7,7 +7,7 @@ import Storage
 package struct StateFileStream {
     /// Bytes of the file that were handed out.
     package private(set) var byteCount = 0
-    private let record: StateRecord
+    private let record: StateView
     private var writer: StateFileWriter
     private var isOver = false
     private let scratch = ByteBuffer(capacity: 1 << 16)
@@ -16,7 +16,7 @@ package struct StateFileStream {
     package init?(_ machine: StateMachine, name: FileName, header: StateFileHeader) {
         check(
             header.index == machine.appliedIndex && header.term == machine.appliedTerm, "a state file says of which state it is")
-        guard let record = machine.beginRecord() else { return nil }
+        guard let record = machine.openView() else { return nil }
         self.record = record
         writer = StateFileWriter(name: name, header: header)
     }

@@ -333,7 +333,7 @@ extension Execution {
     func keepLibrary(_ name: [UInt8], _ source: ByteView) {
         if let before = library(name) { scripts.libraryWent(bytes: before.count) }
         scripts.libraryCame(bytes: source.count)
-        libraryKey(name).withView { setRecord(.script, $0, source) }
+        libraryKey(name).withView { setSystemKey(.script, $0, source) }
     }
 
     func libraryNames() -> [[UInt8]] {

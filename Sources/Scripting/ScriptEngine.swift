@@ -57,8 +57,8 @@ final class ScriptEngine {
 
     /// The state of the current run: the function name or script hash, where its reply goes, and the database that was selected
     /// before it. These are properties because passing them around costs more than a short script does.
-    private(set) var isAtWork = false
-    private(set) var isFunctionAtWork = false
+    private(set) var isRunning = false
+    private(set) var isFunctionRunning = false
     private var label: [UInt8] = []
     private var reply: ReplyWriter
     private var database = 0
@@ -182,11 +182,11 @@ final class ScriptEngine {
     }
 
     private func begin(label: [UInt8], isReadOnly: Bool, globals: Table?, _ execution: Execution) {
-        check(!isAtWork, "one script runs at a time")
+        check(!isRunning, "one script runs at a time")
         // Nothing can be compiled while a script is suspended, and the node may need the libraries during that time.
         if libraries == nil && execution.scripts.libraryCount > 0 { _ = loadedLibraries() }
-        isAtWork = true
-        isFunctionAtWork = globals != nil
+        isRunning = true
+        isFunctionRunning = globals != nil
         runCount += 1
         self.label = label
         reply = execution.reply
@@ -231,7 +231,7 @@ final class ScriptEngine {
     ///
     /// - Parameter willReply: called before the script replies.
     func goOn(_ execution: Execution, _ willReply: () -> Void) {
-        check(isAtWork, "a run goes on that has begun")
+        check(isRunning, "a run goes on that has begun")
         if execution.scriptSlice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
             execution.suspend()
@@ -272,7 +272,7 @@ final class ScriptEngine {
     }
 
     private func end(_ execution: Execution) {
-        isAtWork = false
+        isRunning = false
         host.end()
         engine.end()
         execution.select(database)
@@ -280,11 +280,11 @@ final class ScriptEngine {
 
     /// Ends the current run with an error, because a client asked to kill it.
     func endForUser(_ execution: Execution, _ willReply: () -> Void) {
-        check(isAtWork, "a run ends that has begun")
+        check(isRunning, "a run ends that has begun")
         willReply()
         let text = ByteBuffer(capacity: 128)
         text.append("ERR Script killed by user with ")
-        text.append(isFunctionAtWork ? "FUNCTION" : "SCRIPT")
+        text.append(isFunctionRunning ? "FUNCTION" : "SCRIPT")
         text.append(" KILL. script: ")
         text.append(label)
         reply.error(text.view)
@@ -292,11 +292,11 @@ final class ScriptEngine {
     }
 
     /// The name of the running function, or the hash of the running script.
-    var nameAtWork: [UInt8]? { isAtWork ? label : nil }
+    var nameAtWork: [UInt8]? { isRunning ? label : nil }
 
     /// Abandons the current run.
     func drop() {
-        check(isAtWork, "a run is given up that has begun")
+        check(isRunning, "a run is given up that has begun")
         end(host.execution)
     }
 
@@ -350,7 +350,7 @@ final class ScriptEngine {
             text.append("ERR the script was stopped after ")
             text.append(decimal: Int64(engine.limits.instructionsMax))
             text.append(" instructions, which is the limit")
-        case .exceeded(.memory) where isAtWork && engine.limits.bytesMax < host.execution.scriptLimits.bytes:
+        case .exceeded(.memory) where isRunning && engine.limits.bytesMax < host.execution.scriptLimits.bytes:
             text.append(
                 text:
                     "OOM the script was stopped: the nodes can spare only \(MemoryBudget.text(engine.limits.bytesMax)) for its Lua heap."

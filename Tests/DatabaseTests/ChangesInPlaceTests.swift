@@ -214,7 +214,7 @@ import Testing
             machine.run(make)
             machine.run(large.split(separator: " ").map { $0 == "k" ? "big" : String($0) } + (0..<3_000).map { "x\($0)" })
             let twin = RecordedRun.twin(of: machine)
-            let record = try #require(machine.machine.beginRecord())
+            let record = try #require(machine.machine.openView())
             machine.run(take)
             #expect(machine.run("exists k") == ":0\r\n", "\(take)")
             for number in 0..<40 {

@@ -38,7 +38,7 @@ import Testing
         let reply = subject.run(bytes: commands(type, element))
         #expect(reply.first != UInt8(ascii: "-"), "\(String(decoding: reply, as: UTF8.self))")
         let bytes = ByteBuffer()
-        let record = try #require(subject.machine.beginRecord())
+        let record = try #require(subject.machine.openView())
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
         let entry = try #require(subject.machine.execution.keyspaces[0].find(ByteView("k")))
         let dump = ByteBuffer()

@@ -113,7 +113,7 @@ import Testing
         let before = machine.machine.digest()
         machine.run("KV.SET-PARAMETER notify-keyspace-events KEA")
         #expect(machine.machine.digest() != before)
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
         let loader = StateLoader()

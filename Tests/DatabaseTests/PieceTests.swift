@@ -91,7 +91,7 @@ import Testing
         let others = pieces(
             [Array("SET".utf8), Array("other".utf8), [UInt8](repeating: 1, count: 500)], of: 50, first: 1, owner: 2)
         for index in 0..<4 { machine.apply(machine.payload([mine[index], others[index]])) }
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         let digest = machine.machine.digest()
         // More pieces come while the record is written: it has those that were there.
         let rest = machine.payload(Array(mine.dropFirst(4)) + Array(others.dropFirst(4)))

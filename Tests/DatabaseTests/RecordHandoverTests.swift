@@ -7,7 +7,7 @@ import Testing
 /// What is handed to an open record, one way after the other: each case was once a mutation that no other test noticed.
 @Suite struct RecordHandoverTests {
     /// Encodes the rest of a record and loads it: the state that `twin` is.
-    private func expectWhole(_ record: StateRecord, _ output: ByteBuffer, is twin: TestMachine, budget: Int = 5_000) throws {
+    private func expectWhole(_ record: StateView, _ output: ByteBuffer, is twin: TestMachine, budget: Int = 5_000) throws {
         while !record.encode(into: output, budgetBytes: budget) {}
         let machine = try StateLoaderTests.load(output.view.array).get()
         #expect(record.digest == twin.machine.digest() && machine.digest() == twin.machine.digest())
@@ -26,7 +26,7 @@ import Testing
             let machine = TestMachine()
             machine.run(["SET", "s0", long("a")])
             let twin = RecordedRun.twin(of: machine)
-            let record = try #require(machine.machine.beginRecord())
+            let record = try #require(machine.machine.openView())
             let output = ByteBuffer()
             for _ in 0..<slices { _ = record.encode(into: output, budgetBytes: 1_000) }
             machine.run(change)
@@ -42,7 +42,7 @@ import Testing
         let machine = TestMachine()
         machine.run(["SET", "s0", long("a")])
         for number in 0..<500 { machine.run("SET k\(number) v") }
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         let before = record.pendingBytes
         machine.run("DEL s0")
         #expect(record.pendingBytes >= before + 100_000)
@@ -63,7 +63,7 @@ import Testing
             machine.run("SADD i\(number) 1 2 3")
         }
         let twin = RecordedRun.twin(of: machine)
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         for number in 0..<5 {
             machine.run("SADD t\(number) a b c a b c a b c")
             machine.run("SADD i\(number) 1 2 3 1 2 3 1 2 3")
@@ -81,7 +81,7 @@ import Testing
         let machine = TestMachine()
         for number in 0..<300 { machine.run("SET s\(number) v") }
         let twin = RecordedRun.twin(of: machine)
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         let output = ByteBuffer()
         _ = record.encode(into: output, budgetBytes: 100)
         for _ in 0..<3 {
@@ -103,7 +103,7 @@ import Testing
         machine.database = 5
         machine.run(["SET", "s0", long("a")])
         let twin = RecordedRun.twin(of: machine)
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         // In runs of one database that are longer than a buffer, and one by one.
         for database in 0..<2 {
             machine.database = database
@@ -138,7 +138,7 @@ import Testing
             let table = fresh.machine.execution.keyspaces[0]
             let depth = table.directoryDepth
             let twin = RecordedRun.twin(of: fresh)
-            let record = try #require(fresh.machine.beginRecord())
+            let record = try #require(fresh.machine.openView())
             let output = ByteBuffer()
             let done = try #require(ordered.firstIndex(of: first)) + 1
             while record.keysDone < done { _ = record.encode(into: output, budgetBytes: 1) }

@@ -9,7 +9,7 @@ import Testing
 final class RecordedRun {
     /// A record, and the machine as it was when it began.
     struct Open {
-        let record: StateRecord
+        let record: StateView
         let twin: TestMachine
         let digest: Digest
         let output = ByteBuffer()
@@ -37,7 +37,7 @@ final class RecordedRun {
     }
 
     func begin() throws {
-        let record = try #require(subject.machine.beginRecord())
+        let record = try #require(subject.machine.openView())
         let twin = RecordedRun.twin(of: subject)
         #expect(record.keysTotal == (0..<16).reduce(0) { $0 + subject.machine.keyCount($1) })
         open.append(Open(record: record, twin: twin, digest: twin.machine.digest()))
@@ -162,7 +162,7 @@ struct RecordTests {
         try run.finish()
         #expect(run.loaded > 1)
         run.subject.checkInvariants()
-        #expect(run.subject.machine.openRecords == 0)
+        #expect(run.subject.machine.openViews == 0)
     }
 
     /// A machine with one large value of each kind: trees of several levels, elements that are encoded in pieces.
@@ -213,7 +213,7 @@ struct RecordTests {
         for way in ways {
             let machine = RecordTests.large()
             let twin = RecordedRun.twin(of: machine)
-            let record = try #require(machine.machine.beginRecord())
+            let record = try #require(machine.machine.openView())
             let output = ByteBuffer()
             var slices = 0
             var left = way[...]
@@ -237,8 +237,8 @@ struct RecordTests {
 
     @Test func recordsAreBoundedInNumberAndCanBeGivenUp() throws {
         let machine = RecordTests.large()
-        var records: [StateRecord] = []
-        while let record = machine.machine.beginRecord() { records.append(record) }
+        var records: [StateView] = []
+        while let record = machine.machine.openView() { records.append(record) }
         #expect(records.count == StateMachine.recordsMax)
         let used = machine.machine.usedMemory
         machine.run("FLUSHALL")
@@ -248,9 +248,9 @@ struct RecordTests {
         _ = records[0].encode(into: ByteBuffer(), budgetBytes: 50_000)
         records[0].cancel()
         records[1].cancel()
-        #expect(machine.machine.openRecords == 6)
+        #expect(machine.machine.openViews == 6)
         records = []
-        #expect(machine.machine.openRecords == 0)
+        #expect(machine.machine.openViews == 0)
         while machine.machine.hasDropped { machine.machine.freeDropped() }
         #expect(machine.machine.usedMemory < used / 10, "nothing is kept when all records have ended")
         machine.checkInvariants()
@@ -259,7 +259,7 @@ struct RecordTests {
     @Test func aRecordOutlivesItsMachine() throws {
         var machine: TestMachine? = RecordTests.large()
         let digest = machine?.machine.digest()
-        let record = try #require(machine?.machine.beginRecord())
+        let record = try #require(machine?.machine.openView())
         machine?.run("DEL s")
         machine = nil
         let output = ByteBuffer()
@@ -272,7 +272,7 @@ struct RecordTests {
         await #expect(processExitsWith: .failure) {
             let machine = TestMachine()
             for number in 0..<50 { machine.run("SET k\(number) v") }
-            let record = machine.machine.beginRecord()
+            let record = machine.machine.openView()
             machine.machine.execution.keyspaces[0].recordedVersion = 0
             machine.run("SET k7 changed")
             while record?.encode(into: ByteBuffer(), budgetBytes: 100) == false {}

@@ -22,7 +22,7 @@ struct StateLoaderTests {
     }
 
     static func encoded(_ machine: StateMachine) throws -> [UInt8] {
-        let record = try #require(machine.beginRecord())
+        let record = try #require(machine.openView())
         let output = ByteBuffer()
         while !record.encode(into: output, budgetBytes: 1 << 20) {}
         return output.view.array

@@ -244,7 +244,7 @@ private struct StreamModel {
         machine.run("xgroup destroy s group:0")
         #expect(machine.run("xinfo groups s") == "*0\r\n")
         for _ in 0..<10 { machine.tick() }
-        #expect(machine.machine.execution.graveyard.isEmpty)
+        #expect(machine.machine.execution.lazyFreeQueue.isEmpty)
         machine.checkInvariants()
     }
 

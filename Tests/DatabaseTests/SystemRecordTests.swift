@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test func everyKindHasItsTable() {
-        for kind in SystemRecordKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
+        for kind in SystemKeyKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
     }
 
     @Test(.long) func damagedRecordsAreFoundOrHarmless() throws {
@@ -72,7 +72,7 @@ import Testing
         let execution = clients.machine.execution
         execution.keepLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
-        for kind in SystemRecordKind.allCases {
+        for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachRecord(kind) { _, _, _ in count += 1 }
             #expect(count > 0, "the state has a record of kind \(kind)")

@@ -69,7 +69,7 @@ final class TestMachine {
             case .read:
                 machine.scriptSlice = scriptSlice
                 machine.read(command, arguments: arguments, database: database, readTime: now, random: number, reply: reply)
-                goOn { machine.goOnReading {} }
+                goOn { machine.resumeRead {} }
             case .local:
                 check(
                     CommandIntrospection.reply(command, arguments, table: .standard, reply),

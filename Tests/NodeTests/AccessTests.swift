@@ -110,7 +110,7 @@ private struct Client {
     }
 
     @Test func rightsCountWhereACommandStandsInTheLog() throws {
-        let (cluster, leader) = try start { $0.limits.wholeBytesMax = 1024 }
+        let (cluster, leader) = try start { $0.limits.unfragmentedBytesMax = 1024 }
         let admin = Client(cluster, leader)
         admin("ACL SETUSER app on nopass +@all")
         let app = Client(cluster, leader + 1, as: "app x")

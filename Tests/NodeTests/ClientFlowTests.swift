@@ -210,7 +210,7 @@ import Testing
 
     @Test func othersAreServedBetweenThePiecesOfALargeCommand() throws {
         let (cluster, machine) = try start(3) {
-            $0.limits.wholeBytesMax = 1000
+            $0.limits.unfragmentedBytesMax = 1000
             $0.limits.pieceBytesMax = 1000
             $0.limits.pieceWindowBytes = 2000
         }

@@ -12,7 +12,7 @@ import Testing
     init() throws {
         cluster = try MiniCluster(3) { options in
             options.scriptSlice = 1_000
-            options.scriptStretch = 20_000
+            options.scriptQuota = 20_000
         }
         leader = cluster.elect()
         try #require(leader >= 0)
@@ -153,7 +153,7 @@ import Testing
     @Test func commandsBehindAScriptHoldNobodyUp() throws {
         let cluster = try MiniCluster(3) { options in
             options.scriptSlice = 1_000
-            options.scriptStretch = 20_000
+            options.scriptQuota = 20_000
             options.limits.proposalWindowBytes = 200
         }
         let leader = cluster.elect()

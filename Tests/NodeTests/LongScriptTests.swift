@@ -247,7 +247,7 @@ import Testing
         cluster.send("KV.SNAPSHOT TAKE\r\n", operator_, machine)
         cluster.settle(rounds: 30)
         #expect(areSuspended == [true, true, true])
-        #expect(cluster.machines.allSatisfy { $0.node?.machine.openRecords == 0 })
+        #expect(cluster.machines.allSatisfy { $0.node?.machine.openViews == 0 })
         #expect(cluster.take(operator_, machine).hasPrefix("$"))
         finish()
         #expect(machine.lines.contains { $0.contains("is complete") }, "\(machine.lines)")

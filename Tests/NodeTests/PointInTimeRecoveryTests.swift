@@ -18,9 +18,9 @@ import Testing
     init() throws {
         cluster = try MiniCluster(3) { options in
             options.scriptSlice = 1_000
-            options.scriptStretch = 20_000
+            options.scriptQuota = 20_000
             options.stateFiles.tailBytes = 0
-            options.limits.wholeBytesMax = 2_000
+            options.limits.unfragmentedBytesMax = 2_000
             options.limits.pieceBytesMax = 1_000
         }
         place = cluster.elect()
@@ -50,7 +50,7 @@ import Testing
     ) throws -> PointInTimeRecovery {
         try PointInTimeRecovery(
             (machines ?? cluster.machines).map(stopped), to: target, allowsMinority: allowsMinority, commands: .standard,
-            scriptStretch: 20_000)
+            scriptQuota: 20_000)
     }
 
     private func listed() throws -> [LoggedCommand] {
@@ -69,7 +69,7 @@ import Testing
         try write("FLUSHALL", "SET c 3")
         for target in [PointInTimeRecovery.Target.index(index), .time(time)] {
             let recovery = try recover(target)
-            #expect(recovery.machine.keyCount(0) == 2 && recovery.hasQuorum && recovery.machine.nodesWithRuns.isEmpty)
+            #expect(recovery.machine.keyCount(0) == 2 && recovery.hasQuorum && recovery.machine.nodesWithSessions.isEmpty)
             #expect(recovery.leftOut.commands.map(\.command.text) == ["FLUSHALL", "SET c 3"])
         }
         let whole = try recover(.endOfLog)

@@ -225,7 +225,7 @@ import Testing
         apply(1, [size.view.array, Array("front".utf8)], kind: 1, first: 1)
         let withPiece = machine.digest()
         #expect(machine.lastApplied(of: NodeID(1))?.number == 1)
-        machine.forgetRuns()
+        machine.resetSessions()
         #expect(machine.lastApplied(of: NodeID(1)) == nil && machine.digest() != withPiece)
         // The rest of it, from the new run of the same number, is no command.
         apply(2, [Array("back".utf8)], kind: 3, first: 1)

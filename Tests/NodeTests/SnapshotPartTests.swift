@@ -124,7 +124,7 @@ import Testing
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let node = try #require(cluster.machines[0].node)
-        let record = try #require(node.machine.beginRecord())
+        let record = try #require(node.machine.openView())
         let state = LocalState(node.context, node.components.replica, node.components.proposer.queue)
         let header = node.components.store.header(
             index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: node.raft.configuration,
@@ -296,7 +296,7 @@ import Testing
         #expect(full.roomForGrowing < 30_000, "the beginning was written")
         #expect(!full.disk.files.keys.contains { $0.text.hasPrefix("part-") }, "nothing of it is left")
         #expect(full.lines.contains { $0.contains("the part could not be written: the disk is full") })
-        #expect(full.node?.components.archive.jobs.isEmpty == true && full.node?.machine.openRecords == 0 && full.exit == nil)
+        #expect(full.node?.components.archive.jobs.isEmpty == true && full.node?.machine.openViews == 0 && full.exit == nil)
         // The node goes on, and takes part when there is room again.
         let user = cluster.connect(full)
         cluster.send("SET key0 new\r\nGET key0\r\n", user, full)
@@ -310,6 +310,6 @@ import Testing
         let last = try take(cluster, machine)
         let second = try #require(machine.node?.components.archive[last]?.manifest)
         #expect(second.missing.map(\.node) == [machine.id] && second.missing.map(\.reason) == [.recordFailed])
-        #expect(machine.exit == nil && machine.node?.machine.openRecords == 0)
+        #expect(machine.exit == nil && machine.node?.machine.openViews == 0)
     }
 }

@@ -248,7 +248,7 @@ import Testing
         let again = cluster.connect(machine)
         #expect(fetch(id, "PART", cluster, machine, again) == before)
         #expect(machine.node?.components.archive[id]?.outcome == .complete)
-        #expect(cluster.machines[1].node?.components.archive[id]?.isOfEarlierRun == true)
+        #expect(cluster.machines[1].node?.components.archive[id]?.isFromEarlierIncarnation == true)
         #expect(call("KV.SNAPSHOT REMOVE \(id)", cluster, machine, again) == "+OK\r\n")
         cluster.settle()
         #expect(!machine.disk.files.keys.contains { SnapshotFile($0) != nil })

@@ -105,7 +105,7 @@ import Testing
         cluster.send("SET long \(String(repeating: "v", count: 60_000))\r\nSAVE\r\n", client, machine)
         cluster.run(milliseconds: 10)
         #expect(cluster.take(client, machine).hasSuffix("could not be written: the disk is full\r\n"))
-        #expect(machine.node?.machine.openRecords == 0 && machine.stateFiles == before)
+        #expect(machine.node?.machine.openViews == 0 && machine.stateFiles == before)
         #expect(!machine.disk.files.keys.contains { StateFileFormat.isUnfinished($0) })
     }
 

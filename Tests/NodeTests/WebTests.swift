@@ -118,7 +118,7 @@ import Testing
     }
 
     @Test func textStaysText() {
-        #expect(ClusterPicture.quoted("a</script>\"\\\n\u{e9}") == #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
+        #expect(DashboardData.quoted("a</script>\"\\\n\u{e9}") == #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
         #expect(Metrics.Writer.escaped("a\"b\\c\nd", quotes: true) == #"a\"b\\c\nd"#)
     }
 }

@@ -81,7 +81,7 @@ import Testing
             options.delay = .microseconds(100)...Nanoseconds.microseconds(300)
             options.raft.uncommittedBytesMax = 64 << 20
             options.limits.proposalBytesMax = 64 << 20
-            options.limits.wholeBytesMax = 1 << 20
+            options.limits.unfragmentedBytesMax = 1 << 20
             options.limits.proposalWindowBytes = 16 << 20
             options.stateFiles = StateFileOptions()
             options.asksForSaves = false

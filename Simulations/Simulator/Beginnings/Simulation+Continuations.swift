@@ -50,7 +50,7 @@ extension Simulation {
     private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
         let restoration: Restoration
         do throws(RestorationError) {
-            restoration = try Restoration(manifest, parts, allowsMissing: true, scriptStretch: options.scriptStretch)
+            restoration = try Restoration(manifest, parts, allowsMissing: true, scriptQuota: options.scriptQuota)
         } catch {
             throw Violation(.restoration, "nothing can be restored from snapshot \(manifest.id): \(error)")
         }
@@ -117,7 +117,7 @@ extension Simulation {
         next.registerCount = options.registerCount
         next.collections = options.collections
         // Its log has orders to scripts for stretches of this length.
-        next.scriptStretch = options.scriptStretch
+        next.scriptQuota = options.scriptQuota
         next.clientCount = 3
         next.generatorCount = 1
         // Its workers need their keys, and the state's other checkers expect no refusals.

@@ -60,7 +60,7 @@ extension RunOptions {
             let usual = NodeLimits()
             (limits.batchBytesMax, limits.entryBytesMax) = (64, 64)
             (limits.clientProposalsMax, limits.proposalBytesMax) = (usual.clientProposalsMax, usual.proposalBytesMax)
-            (limits.proposalWindowBytes, limits.wholeBytesMax) = (usual.proposalWindowBytes, usual.wholeBytesMax)
+            (limits.proposalWindowBytes, limits.unfragmentedBytesMax) = (usual.proposalWindowBytes, usual.unfragmentedBytesMax)
             raft.uncommittedBytesMax = 64 << 20
             // One by one, with a new segment for every third, hundreds of them take a slow disk longer than a run may stand still.
             raft.appendBytesMax = max(raft.appendBytesMax, 4096)
@@ -121,7 +121,7 @@ extension RunOptions {
         writesInline = writesInline && random.chance(1, in: 2)
         snapshotInterval = max(snapshotInterval, .milliseconds(100))
         streamPause = max(streamPause, .milliseconds(10))
-        if limits.wholeBytesMax > 64 || random.chance(1, in: 3) {
+        if limits.unfragmentedBytesMax > 64 || random.chance(1, in: 3) {
             ballastBytes = 12_000
             limits.pieceBytesMax = max(limits.pieceBytesMax, 5_000)
             capacity = max(capacity, 1 << 16)

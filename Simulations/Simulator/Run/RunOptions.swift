@@ -113,9 +113,9 @@ package struct RunOptions: Sendable {
     /// One command of a worker in so many is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
     /// Instructions that a script goes on for in one turn.
-    package var scriptSlice = NodeOptions.usualScriptSlice
+    package var scriptSlice = NodeOptions.defaultScriptSlice
     /// Instructions after which it waits for an order.
-    package var scriptStretch = NodeOptions.usualScriptStretch
+    package var scriptQuota = NodeOptions.defaultScriptQuota
     /// When the clients of a silent node are passed over.
     package var absentAfter = Nanoseconds.milliseconds(2_000)
     /// When clients that keep what they have read are told that their node has no leader.
@@ -199,7 +199,7 @@ package struct RunOptions: Sendable {
         limits.proposalBytesMax = random.choice(of: [512, 64 << 20, 64 << 20])
         // A generator of its own: the draws of everything else stay what they were.
         var pieces = RandomGenerator(seed: seed ^ 0x7069_6563_6573)
-        limits.wholeBytesMax = pieces.choice(of: [16, 64, 1 << 20])
+        limits.unfragmentedBytesMax = pieces.choice(of: [16, 64, 1 << 20])
         limits.proposalWindowBytes = pieces.choice(of: [200, 1000, 16 << 20])
         limits.pieceBytesMax = pieces.choice(of: [16, 100, 256 << 10])
         limits.pieceWindowBytes = pieces.choice(of: [2_000, 20_000, 512 << 10])
@@ -260,7 +260,7 @@ package struct RunOptions: Sendable {
         // A generator of its own.
         var scripting = RandomGenerator(seed: seed ^ 0x7363_7269_7074)
         scriptSlice = planted == .readWithinScript ? 50 : scripting.choice(of: [50, 50, 1_000, 100_000])
-        scriptStretch = scriptSlice * 5
+        scriptQuota = scriptSlice * 5
         if random.chance(2, in: 3) || planted?.needsStateFiles == true { stateFiles = RunOptions.drawStateFiles(&random) }
         asksForSaves = random.chance(1, in: 4)
         // A generator of its own, too.

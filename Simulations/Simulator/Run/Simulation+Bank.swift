@@ -194,11 +194,11 @@ extension Simulation {
             "in the end there are")
         for client in clients {
             guard case .banker = client.role else { continue }
-            let carriedOut = reader.ask("GET \(ordinals(client))", in: Simulation.sharedDatabase).wholeNumber ?? 0
-            if carriedOut != client.bank.ordinal {
+            let didExecute = reader.ask("GET \(ordinals(client))", in: Simulation.sharedDatabase).wholeNumber ?? 0
+            if didExecute != client.bank.ordinal {
                 throw Violation(
                     .exactlyOnce,
-                    "client \(client.index) sent \(client.bank.ordinal) transactions, and \(carriedOut) were carried out")
+                    "client \(client.index) sent \(client.bank.ordinal) transactions, and \(didExecute) were carried out")
             }
         }
     }

@@ -26,7 +26,7 @@ extension Simulation {
             index: index, role: role, random: randomness.generator(for: .clients, of: index),
             patience: isPatient ? nil : options.patience)
         // Where commands go in tiny pieces, or few at a time, a large one would take the whole run.
-        let pieceBytes = min(options.limits.pieceBytesMax, options.limits.wholeBytesMax)
+        let pieceBytes = min(options.limits.pieceBytesMax, options.limits.unfragmentedBytesMax)
         if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
         if beginning != nil { client.tokenPrefix = "\(options.seed)/" }
         clients.append(client)

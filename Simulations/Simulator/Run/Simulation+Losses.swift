@@ -91,7 +91,7 @@ extension Simulation {
         note("plot: node \(machines[plot.victim].id) forgets entry \(raft.commitIndex), node \(machine.id) goes down")
         let victim = machines[plot.victim]
         // An older copy is noticed by whoever knows of a run that came after it.
-        let isKnown = machines[plot.without].node?.knowsRun(of: victim.id, after: victim.copyRun) == true
+        let isKnown = machines[plot.without].node?.knowsIncarnation(of: victim.id, after: victim.copyRun) == true
         let copy = isKnown ? victim.copy : nil
         try strike(victim, mode: .any, losesPower: true, restartAfter: .milliseconds(faultRandom.next(below: 50)))
         if let copy {
@@ -113,7 +113,7 @@ extension Simulation {
         let victim = faultRandom.choice(of: machines.filter { $0 !== leader })
         // Everybody has heard of the victim's present run, and whoever leads knows what it acknowledged.
         guard mayForget(victim), victim.node?.raft.leader == leader.id,
-            machines.allSatisfy({ $0 === victim || $0.node?.knowsRun(of: victim.id) == true })
+            machines.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
         else { return }
         hunt = nil
         armed.disarm(.reply)

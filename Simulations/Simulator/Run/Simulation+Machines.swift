@@ -68,9 +68,9 @@ extension Simulation {
         result.limits = options.limits
         result.absentAfter = options.absentAfter
         result.cachesWithoutLeader = options.cachesWithoutLeader
-        result.forlornAfter = .milliseconds(1_000)
+        result.reverseDialTimeout = .milliseconds(1_000)
         result.scriptSlice = options.scriptSlice
-        result.scriptStretch = options.scriptStretch
+        result.scriptQuota = options.scriptQuota
         result.snapshots = options.snapshots
         result.stateFiles = options.stateFiles
         result.digestCheckInterval = options.digestCheckInterval

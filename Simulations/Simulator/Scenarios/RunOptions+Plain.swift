@@ -26,8 +26,8 @@ extension RunOptions {
         options.filesLostOneIn = 0
         options.takesSnapshots = false
         options.reportsOwnCloses = false
-        options.scriptSlice = NodeOptions.usualScriptSlice
-        options.scriptStretch = NodeOptions.usualScriptStretch
+        options.scriptSlice = NodeOptions.defaultScriptSlice
+        options.scriptQuota = NodeOptions.defaultScriptQuota
         return options
     }
 

@@ -99,7 +99,7 @@ extension StreamCommands {
         let found = execution.write(StreamValue.self, at: arguments[2])
         guard case .value(let value) = execution.found(found, { _ in requiresKey(execution) }) else { return }
         guard let remains = value.removeGroup(arguments[3]) else { return execution.reply.integer(0) }
-        execution.graveyard.bury(remains)
+        execution.lazyFreeQueue.bury(remains)
         execution.changedAside(value, at: arguments[2])
         execution.noteGroupGone(arguments[2])
         execution.notify(.stream, "xgroup-destroy", arguments[2])

@@ -73,7 +73,7 @@ extension Execution {
     package func keep(_ user: User) {
         if !access.users.wereSet && user.id != 0 { keep(access.users.standard) }
         let value = UserRecords.value(of: user)
-        withExtendedLifetime(value) { user.name.withView { setRecord(.user, $0, value.view) } }
+        withExtendedLifetime(value) { user.name.withView { setSystemKey(.user, $0, value.view) } }
         access.insert(user)
         deliveries.accessChanged()
     }

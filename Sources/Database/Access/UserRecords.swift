@@ -5,7 +5,7 @@ import RESP
 ///
 ///     UInt64 id | varint rules | for each: varint length, bytes
 struct UserRecords: SystemTable {
-    static let kind = SystemRecordKind.user
+    static let kind = SystemKeyKind.user
     private var ids: Set<UInt64> = []
 
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {

@@ -13,7 +13,7 @@ package struct CommandLister {
     private let shortens: Bool
     private let words: Arguments = Arguments()
     private var seen: [NodeID: Seen] = [:]
-    private var pieces: PieceTable = PieceTable()
+    private var pieces: FragmentTable = FragmentTable()
 
     /// - Parameter shortens: whether long arguments and long argument lists are cut.
     package init(shortens: Bool) { self.shortens = shortens }

@@ -2,7 +2,7 @@ import Base
 
 /// The system keys of blocked commands, keyed by a sequence number that gives their arrival order (`WaiterRecord`).
 struct WaiterRecords: SystemTable {
-    static let kind = SystemRecordKind.waiter
+    static let kind = SystemKeyKind.waiter
     static let deadlines = SystemTables.Deadlines.some
 
     private var clients: Set<ClientReference> = []
@@ -51,7 +51,7 @@ struct WaiterRecords: SystemTable {
 
 /// The system keys of pending deliveries: popped elements that their clients have not received yet (`Execution.handOver`).
 struct HandoverRecords: SystemTable {
-    static let kind = SystemRecordKind.handover
+    static let kind = SystemKeyKind.handover
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         var reader = ByteReader(value)
@@ -77,7 +77,7 @@ struct HandoverRecords: SystemTable {
 
 /// The system keys of absent (unreachable) nodes, keyed by node id.
 struct AbsentNodeRecords: SystemTable {
-    static let kind = SystemRecordKind.absentNode
+    static let kind = SystemKeyKind.absentNode
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         state.isNode(key) && value.isEmpty
@@ -99,7 +99,7 @@ extension Execution {
         if waiters.absent.contains(node) == isAbsent { return }
         let key = sequenceKey(UInt64(node.rawValue))
         if isAbsent {
-            setRecord(.absentNode, key, .empty)
+            setSystemKey(.absentNode, key, .empty)
             waiters.park(node)
         } else {
             removeRecord(.absentNode, key)

@@ -34,7 +34,7 @@ extension Execution {
 
     /// Whether the running command must register a pending delivery for what it pops (`handOver`), because the client may
     /// disconnect before it gets the reply. KV.ONCE needs none: it stores the reply for the client's retry.
-    var handsOver: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceAtWork }
+    var handsOver: Bool { (blocking.mayBlock || blocking.isRetry) && !isOnceRunning }
 
     /// Called by a command that found no data: blocks the client, or keeps it blocked.
     ///
@@ -96,7 +96,7 @@ extension Execution {
         if let objection = objectionToWaiting(keys: wish.keys.count, bytes: record.count) { return reply.error(text: objection) }
         let sequence = changes + 1
         let deadline = wish.timeout == 0 ? nil : nowMilliseconds + wish.timeout
-        setRecord(.waiter, sequenceKey(sequence), record.view, deadline: deadline)
+        setSystemKey(.waiter, sequenceKey(sequence), record.view, deadline: deadline)
         index(sequence: sequence, record.view, deadline: deadline)
         blocking.block()
     }
@@ -186,7 +186,7 @@ extension Execution {
         select(waiter.database)
         statistics.waitersTried += 1
         blocking.beginRetry()
-        carryOutAgain(waiter)
+        executeAgain(waiter)
         if !blocking.endRetry() { return false }
         forget(waiter)
         if let once = waiter.once { answerOthers(with: once) }
@@ -194,7 +194,7 @@ extension Execution {
     }
 
     /// Executes the command in `waitingArguments` on behalf of the waiter.
-    private func carryOutAgain(_ waiter: Waiter) {
+    private func executeAgain(_ waiter: Waiter) {
         let carryOut: (ReplyWriter) -> Void = { [self] writer in
             if case .command(let command) = table.resolve(waitingArguments) {
                 call(command, waitingArguments.views, reply: writer)

@@ -13,7 +13,7 @@ extension StateMachine {
     }
 
     /// Whether a node has pending deliveries.
-    package func hasHandovers(_ node: NodeID) -> Bool { execution.handovers.hasAny(of: node) }
+    package func hasPendingDeliveries(_ node: NodeID) -> Bool { execution.handovers.hasAny(of: node) }
 
     /// Marks a node as unreachable. Its blocked clients are skipped until it returns, and pops that they can't have received are
     /// undone.

@@ -54,14 +54,14 @@ import RESP
     var observers: Observers = []
     var audit: ChangeAudit?
     /// The lazy-free queue.
-    package let graveyard = Graveyard()
+    package let lazyFreeQueue = LazyFreeQueue()
     /// The small collections that the running command has opened.
     let open = OpenValues()
     /// The open point-in-time views of the state.
-    let records = OpenRecords()
+    let records = OpenViews()
     /// The same two without reference counting, for the end of every command.
     private let openReference: Unmanaged<OpenValues>
-    private let recordsReference: Unmanaged<OpenRecords>
+    private let recordsReference: Unmanaged<OpenViews>
     let systemKeys: SystemKeyEncoder = SystemKeyEncoder()
 
     // MARK: replicated configuration
@@ -103,7 +103,7 @@ import RESP
 
     // Blocking commands.
     package let waiters: WaitingLines
-    let handovers = Handovers()
+    let handovers = PendingDeliveries()
     var blocking: BlockingState = BlockingState()
     /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
     let waitingArguments = Arguments()
@@ -114,7 +114,7 @@ import RESP
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
 
     // Scripts.
-    package var scripts = ScriptShelf()
+    package var scripts = ScriptCache()
     package internal(set) var scriptRunner: (any ScriptRunner)?
     /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
     package var scriptSlice = Int.max
@@ -127,7 +127,8 @@ import RESP
         var keyspaces: [Keyspace] = []
         for identity in 0...Execution.databases {
             keyspaces.append(
-                Keyspace(seed: seed, identity: identity, graveyard: graveyard, open: open, records: records, usage: usage))
+                Keyspace(seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: open, records: records, usage: usage)
+            )
         }
         self.keyspaces = keyspaces
         openReference = Unmanaged.passUnretained(open)
@@ -147,7 +148,7 @@ import RESP
 
     @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
     /// Whether the running command is part of a KV.ONCE.
-    var isOnceAtWork: Bool { onceCapture.running != nil }
+    var isOnceRunning: Bool { onceCapture.running != nil }
     /// Whether the running command is the retry of a blocked one.
     package var isRetry: Bool { blocking.isRetry }
     /// Whether a script is suspended, and with it the command that runs it.

@@ -97,7 +97,7 @@ package struct FormBorders: Sendable {
     private static let fixedBytes: [[Int]] = ValueType.allCases.map { type in
         let own: [Form] =
             switch type {
-            case .string: [{ $0 > StoredKey.embeddedBytesMax ? 1 : 0 }, { $0 >= StateRecord.longStringBytes ? 1 : 0 }]
+            case .string: [{ $0 > StoredKey.embeddedBytesMax ? 1 : 0 }, { $0 >= StateView.longStringBytes ? 1 : 0 }]
             case .list: packed
             case .stream:
                 packed + [

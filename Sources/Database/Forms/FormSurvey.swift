@@ -37,7 +37,7 @@ package struct FormSurvey {
         forms.insert(
             bytes.count > Digest.pieceBytes
                 ? .stringInPieces
-                : StateRecord.isLong(entry) ? .longString : entry.flags.contains(.raw) ? .rawString : .shortString)
+                : StateView.isLong(entry) ? .longString : entry.flags.contains(.raw) ? .rawString : .shortString)
         if HyperLogLog.isValid(bytes) {
             forms.insert(HyperLogLog.isDense(bytes) ? .denseHyperLogLog : .sparseHyperLogLog)
         }

@@ -20,7 +20,7 @@ extension StateMachine {
     ///
     /// - Parameter budgetBytes: the size of each encoding step.
     package func readBack(budgetBytes: Int = 1 << 20) throws(ReadBackError) -> ReadBack {
-        guard let record = beginRecord() else { throw ReadBackError(text: "too many records are open") }
+        guard let record = openView() else { throw ReadBackError(text: "too many records are open") }
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: budgetBytes) {}
         let written = FormSurvey(self)

@@ -157,7 +157,7 @@ extension Keyspace {
     func removeAll() {
         if count == 0 { return }
         let dropped = DroppedTable(
-            directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, graveyard: graveyard)
+            directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
         if recordedVersion > 0 { records.takeOver(dropped, of: self) }
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
@@ -167,7 +167,7 @@ extension Keyspace {
         count = 0
         entryBytes = 0
         heap = ExpiryHeap()
-        if let fieldDeadlines { graveyard.bury(fieldDeadlines) }
+        if let fieldDeadlines { lazyFreeQueue.bury(fieldDeadlines) }
         fieldDeadlines = nil
     }
 

@@ -222,8 +222,8 @@ extension Keyspace {
         if slot < 0 { return false }
         let isHeld = preserve(location.subtable.entry(at: slot))
         let entry = detach(location, slot: slot, hash: hash)
-        graveyard.bury(collectionOf: entry)
-        if !isHeld { Graveyard.free(entry) }
+        lazyFreeQueue.bury(collectionOf: entry)
+        if !isHeld { LazyFreeQueue.free(entry) }
         return true
     }
 
@@ -346,10 +346,10 @@ extension Keyspace {
         entryBytes += StoredKey.allocatedBytes(entry.byteCount) - StoredKey.allocatedBytes(old.byteCount)
         if !old.isString {
             forgetBytes(of: old)
-            graveyard.bury(collectionOf: old)
+            lazyFreeQueue.bury(collectionOf: old)
         }
         location.subtable.replace(at: slot, with: entry)
-        if !isOldHeld { Graveyard.free(old) }
+        if !isOldHeld { LazyFreeQueue.free(old) }
         if deadline != nil { heap.insert(entry, hash: hash) }
     }
 

@@ -6,7 +6,7 @@ import Base
 /// misses add up; they took a third of a node's time under a pipelined load of random keys. Independent loads overlap, so the
 /// warmer first touches the slots for a window of commands, then their entries, and only then do the commands execute. It affects
 /// speed only.
-struct KeyWarmer {
+struct KeyPrefetcher {
     /// The number of commands prefetched together.
     static let window = 16
 
@@ -22,7 +22,7 @@ struct KeyWarmer {
     /// Adds a key to the window, without loading its slot yet.
     @inline(__always)
     mutating func note(_ key: ByteView, in keyspace: Keyspace) {
-        check(count < KeyWarmer.window, "a window has its size")
+        check(count < KeyPrefetcher.window, "a window has its size")
         let location = keyspace.locate(keyspace.hashOf(key))
         slots[count] = location.subtable.slotAddress(of: location.tag)
         tags[count] = location.tag
@@ -37,7 +37,7 @@ struct KeyWarmer {
             // The key is usually in its home slot or close to it. Longer probes are left to the command.
             var address = slots[index]
             entries[index] = 0
-            for _ in 0..<KeyWarmer.slotsMax {
+            for _ in 0..<KeyPrefetcher.slotsMax {
                 let slot = Subtable.slot(at: address)
                 if slot == 0 || slot >> 48 > tags[index] { break }
                 if slot >> 48 == tags[index], let entry = UnsafeRawPointer(bitPattern: UInt(slot & 0xFFFF_FFFF_FFFF)) {
@@ -51,11 +51,11 @@ struct KeyWarmer {
         // Then touch the rest of each small entry. Otherwise the command would stall on it at its next reference count update.
         for index in 0..<count {
             guard let pointer = UnsafeMutableRawPointer(bitPattern: entries[index]) else { continue }
-            let last = min(StoredKey(pointer: pointer).byteCount, KeyWarmer.bytesMax) - 1
-            var offset = KeyWarmer.lineBytes
+            let last = min(StoredKey(pointer: pointer).byteCount, KeyPrefetcher.bytesMax) - 1
+            var offset = KeyPrefetcher.lineBytes
             while offset <= last {
                 sum &+= UInt64(pointer.load(fromByteOffset: offset, as: UInt8.self))
-                offset += KeyWarmer.lineBytes
+                offset += KeyPrefetcher.lineBytes
             }
             sum &+= UInt64(pointer.load(fromByteOffset: last, as: UInt8.self))
         }

@@ -28,11 +28,11 @@ package final class Keyspace {
     /// The number of subtables of each depth.
     var subtablesOfDepth = [Int](repeating: 0, count: 49)
     /// The lazy-free queue.
-    let graveyard: Graveyard
+    let lazyFreeQueue: LazyFreeQueue
     /// The small collections that the running command has opened.
     let open: OpenValues
     /// The open point-in-time views of the state.
-    let records: OpenRecords
+    let records: OpenViews
     /// Counts writes under an LFU policy.
     let usage: KeyUsage
     /// Identifies this keyspace. Unlike its database number, it is not changed by SWAPDB.
@@ -44,13 +44,13 @@ package final class Keyspace {
     static let depthMax = 40
 
     /// An empty database.
-    init(seed: UInt64, identity: Int, graveyard: Graveyard, open: OpenValues, records: OpenRecords, usage: KeyUsage) {
+    init(seed: UInt64, identity: Int, lazyFreeQueue: LazyFreeQueue, open: OpenValues, records: OpenViews, usage: KeyUsage) {
         self.usage = usage
         self.open = open
         self.identity = identity
         self.records = records
         self.seed = seed
-        self.graveyard = graveyard
+        self.lazyFreeQueue = lazyFreeQueue
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
         subtablesOfDepth[0] = 1
@@ -58,7 +58,7 @@ package final class Keyspace {
 
     deinit {
         forEachSubtable { subtable in
-            subtable.forEachEntry { Graveyard.free($0) }
+            subtable.forEachEntry { LazyFreeQueue.free($0) }
             subtable.pointer.deallocate()
         }
         directory.deallocate()

@@ -11,7 +11,7 @@ import Base
 ///                the key's bytes, then the capacity for the string's bytes
 ///
 /// Valid until the keyspace next adds, removes or resizes a key: look it up again after that. Only `Keyspace` changes entries, so
-/// that one place can first give open views the old value (`OpenRecords`).
+/// that one place can first give open views the old value (`OpenViews`).
 @usableFromInline package struct StoredKey {
     /// The allocation.
     @usableFromInline let pointer: UnsafeMutableRawPointer

@@ -189,7 +189,7 @@ extension Execution {
     }
 
     /// Whether the running command's reply can become replicated state, and so must not show `KeyUsage`.
-    package var keepsReply: Bool { !isRead && (isInScript || isOnceAtWork) }
+    package var keepsReply: Bool { !isRead && (isInScript || isOnceRunning) }
 
     /// Ends a part of the reply that was built in a buffer of its own under `budget.workBytes`. False after `OOM` was replied.
     package func fits(_ part: ByteBuffer) -> Bool {

@@ -67,7 +67,7 @@ extension Execution {
     package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
         if !subscriptions.add(kind, name, client) { return false }
         if namedSubscribers.name(of: client) == nil {
-            setRecord(.subscription, systemKeys.subscription(kind, name, client), .empty)
+            setSystemKey(.subscription, systemKeys.subscription(kind, name, client), .empty)
         } else {
             namedSubscribers.setCompleteSince(kind, name, client, changes, self)
         }
@@ -104,8 +104,8 @@ extension ReplyWriter {
 
 extension StateMachine {
     /// A client's subscription counts.
-    package func listening(of client: ClientReference) -> ListeningCounts { execution.subscriptions.counts(of: client) }
+    package func listening(of client: ClientReference) -> SubscriptionCounts { execution.subscriptions.counts(of: client) }
 
     /// The number of channels, patterns and shard channels with a subscriber anywhere in the cluster.
-    package var topicCounts: ListeningCounts { execution.subscriptions.topicCounts }
+    package var topicCounts: SubscriptionCounts { execution.subscriptions.topicCounts }
 }

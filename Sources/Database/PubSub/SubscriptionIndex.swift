@@ -9,7 +9,7 @@ package struct SubscriptionIndex {
         /// By `Topic.number`.
         var topics: [UInt64: Topic] = [:]
         /// By `TopicKind`: channels, patterns, shard channels.
-        var counts = ListeningCounts()
+        var counts = SubscriptionCounts()
     }
 
     private let seed: UInt64
@@ -22,7 +22,7 @@ package struct SubscriptionIndex {
     /// All patterns, in byte order. Every published message is matched against all of them.
     private(set) var patterns: OrderedSet<Topic> = OrderedSet()
     /// The number of topics of each kind.
-    package private(set) var topicCounts = ListeningCounts()
+    package private(set) var topicCounts = SubscriptionCounts()
     /// The number of subscriptions of all clients.
     package private(set) var count = 0
     /// The total size of their names.
@@ -44,7 +44,7 @@ package struct SubscriptionIndex {
     }
 
     /// A client's subscription counts.
-    package func counts(of client: ClientReference) -> ListeningCounts { clients[client]?.counts ?? ListeningCounts() }
+    package func counts(of client: ClientReference) -> SubscriptionCounts { clients[client]?.counts ?? SubscriptionCounts() }
 
     /// Adds a subscription; false if it already exists.
     mutating func add(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
@@ -130,7 +130,7 @@ package struct SubscriptionIndex {
 }
 
 /// One count per `TopicKind`.
-package struct ListeningCounts: Equatable, Sendable {
+package struct SubscriptionCounts: Equatable, Sendable {
     /// Channels of PUBLISH.
     package var channels = 0
     /// Patterns.

@@ -3,7 +3,7 @@ import Base
 /// The system keys of subscriptions. A key holds the topic kind, the client and the topic name. For a named client, the value
 /// holds the sequence number after which it gets all messages (`setCompleteSince`).
 struct SubscriptionRecords: SystemTable {
-    static let kind = SystemRecordKind.subscription
+    static let kind = SystemKeyKind.subscription
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         var reader = ByteReader(key)
@@ -40,7 +40,7 @@ struct SubscriptionRecords: SystemTable {
 
 /// The single system key that holds the patterns of volatile channels, whose messages bypass the log.
 struct VolatileChannelRecords: SystemTable {
-    static let kind = SystemRecordKind.volatileChannels
+    static let kind = SystemKeyKind.volatileChannels
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         key.isEmpty && Execution.accepts(volatileChannels: value)

@@ -24,7 +24,7 @@ extension Execution {
                 "ERR volatile-channels has at most \(Execution.volatilePatternsMax) patterns and \(Execution.volatileBytesMax) bytes"
         }
         volatilePatterns = patterns
-        if patterns.isEmpty { removeRecord(.volatileChannels, .empty) } else { setRecord(.volatileChannels, .empty, text) }
+        if patterns.isEmpty { removeRecord(.volatileChannels, .empty) } else { setSystemKey(.volatileChannels, .empty, text) }
         return nil
     }
 

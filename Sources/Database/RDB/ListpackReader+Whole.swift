@@ -14,7 +14,7 @@ extension ListpackReader {
     }
 
     /// The maximum listpack size for the fast path.
-    private static let wholeBytesMax = 1 << 20
+    private static let unfragmentedBytesMax = 1 << 20
     /// Digits of an integer, with its sign.
     private static let integerBytesMax = 20
 
@@ -28,7 +28,7 @@ extension ListpackReader {
     static func list(
         _ view: ByteView, of meaning: Meaning, entriesMax: Int, bytesMax: Int, seed: UInt64
     ) -> PackedList? {
-        if view.count <= headerBytes || view.count > wholeBytesMax || bytesMax < integerBytesMax { return nil }
+        if view.count <= headerBytes || view.count > unfragmentedBytesMax || bytesMax < integerBytesMax { return nil }
         if Int(view.integer(at: 0, as: UInt32.self)) != view.count || view[view.count - 1] != 0xFF { return nil }
         let bytes = view.slice(headerBytes, view.count - headerBytes - 1)
         let count = Int(view.integer(at: 4, as: UInt16.self))

@@ -7,7 +7,7 @@ import RESP
 ///     UInt8 1 for SCRIPT LOAD, 0 for EVAL | UInt64 sequence | the source
 ///
 /// A script cached by EVAL is evicted after `evaluatedMax` newer ones, or when the cache is full. One from SCRIPT LOAD stays.
-package struct ScriptShelf {
+package struct ScriptCache {
     static let evaluatedMax = 500
     /// The maximum total size of all sources.
     static let bytesMax = 64 << 20
@@ -71,7 +71,7 @@ extension Execution {
     package var isInScript: Bool { scriptRunner?.callsCommands ?? false }
 
     /// The source of a cached script.
-    package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptShelf.headBytes) }
+    package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptCache.headBytes) }
 
     /// Whether a command names a script or function that does not exist.
     func lacksScript(_ command: Command, _ words: Arguments) -> Bool {
@@ -91,20 +91,20 @@ extension Execution {
         let known = scriptRecord(hash)
         if let known, !isLoaded || known[0] == 1 { return nil }
         // Only loaded scripts count here: those cached by EVAL are evicted below.
-        if isLoaded && scripts.loadedByteCount + source.count > ScriptShelf.bytesMax {
+        if isLoaded && scripts.loadedByteCount + source.count > ScriptCache.bytesMax {
             return
-                "ERR the scripts would have more than \(ScriptShelf.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
+                "ERR the scripts would have more than \(ScriptCache.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
         }
         let before: UInt64 = changes
         defer { onceCapture.noteScriptCached(changes: changes - before) }
         if known != nil { forgetScript(hash) }
-        let value = ByteBuffer(capacity: source.count + ScriptShelf.headBytes)
+        let value = ByteBuffer(capacity: source.count + ScriptCache.headBytes)
         value.append(byte: isLoaded ? 1 : 0)
         value.append(integer: changes + 1)
         value.append(source)
         scripts.add(changes + 1, hash, bytes: source.count, isLoaded: isLoaded)
-        scriptKey(hash).withView { setRecord(.script, $0, value.view) }
-        while scripts.evaluatedCount > ScriptShelf.evaluatedMax || scripts.byteCount > ScriptShelf.bytesMax {
+        scriptKey(hash).withView { setSystemKey(.script, $0, value.view) }
+        while scripts.evaluatedCount > ScriptCache.evaluatedMax || scripts.byteCount > ScriptCache.bytesMax {
             guard let oldest = scripts.evaluated.first else { break }
             scripts.dropOldest()
             guard let known = scriptRecord(oldest.hash) else { continue }
@@ -115,7 +115,7 @@ extension Execution {
 
     private func forgetScript(_ hash: [UInt8]) {
         guard let known = scriptRecord(hash) else { unreachable("what is forgotten was kept") }
-        scripts.removed(bytes: known.count - ScriptShelf.headBytes, wasLoaded: known[0] == 1)
+        scripts.removed(bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
         scriptRunner?.forget(hash)
     }
@@ -133,13 +133,13 @@ extension Execution {
 
     /// Rebuilds the counters and the eviction order after a state was loaded.
     func indexScripts() {
-        scripts = ScriptShelf()
+        scripts = ScriptCache()
         var found: [(sequence: UInt64, hash: [UInt8], bytes: Int, isLoaded: Bool)] = []
         forEachRecord(.script) { key, value, _ in
             if key[0] != UInt8(ascii: "s") { return scripts.libraryCame(bytes: value.count) }
             found.append(
                 (
-                    value.integer(at: 1, as: UInt64.self), key.dropFirst(1).array, value.count - ScriptShelf.headBytes,
+                    value.integer(at: 1, as: UInt64.self), key.dropFirst(1).array, value.count - ScriptCache.headBytes,
                     value[0] == 1
                 ))
         }

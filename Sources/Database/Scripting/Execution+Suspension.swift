@@ -55,7 +55,7 @@ extension Execution {
         guard isSuspended, let scriptRunner else { unreachable("what goes on was suspended") }
         suspension.resume()
         scriptMeter.willWork?()
-        if scriptRunner.isAtWork { scriptRunner.goOn(self, willReply) } else { willReply() }
+        if scriptRunner.isRunning { scriptRunner.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
     }
 
@@ -80,7 +80,7 @@ extension Execution {
     /// Discards the suspended script and its continuations. The state is unusable afterwards.
     func dropSuspended() {
         if !isSuspended { return }
-        if let scriptRunner, scriptRunner.isAtWork { scriptRunner.drop() }
+        if let scriptRunner, scriptRunner.isRunning { scriptRunner.drop() }
         suspension = Suspension()
     }
 }

@@ -125,7 +125,7 @@ extension StateMachine {
     package var scriptHasWritten: Bool { execution.scriptRunner?.hasWritten ?? false }
 
     /// The number of quotas to grant the running script so that it need not pause; nil if it has enough for now.
-    package var stretchesWanted: UInt64? {
+    package var quotasWanted: UInt64? {
         let orders = execution.scriptOrders
         guard scriptInLog != nil, let stretch = orders.stretch, let instructions = execution.scriptRunner?.instructions,
             orders.allowed < instructions.limit, instructions.used > orders.allowed - stretch / 2

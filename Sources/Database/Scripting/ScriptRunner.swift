@@ -17,9 +17,9 @@ package protocol ScriptRunner: AnyObject {
     func letScriptsAsk(_ node: any ScriptNode)
 
     /// Whether a script or function is running or suspended.
-    var isAtWork: Bool { get }
+    var isRunning: Bool { get }
     /// Whether it is a function.
-    var isFunctionAtWork: Bool { get }
+    var isFunctionRunning: Bool { get }
     /// The running function's name, or the running script's hash.
     var nameAtWork: [UInt8]? { get }
     /// Whether the commands executing now were called by a script.

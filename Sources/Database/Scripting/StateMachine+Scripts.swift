@@ -80,7 +80,7 @@ extension StateMachine {
     }
 
     /// Whether a script is suspended, and not just a command that has compiled something.
-    package var isScriptSuspended: Bool { isSuspended && execution.scriptRunner?.isAtWork == true }
+    package var isScriptSuspended: Bool { isSuspended && execution.scriptRunner?.isRunning == true }
 
     /// The INFO fields for scripts and functions.
     package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {

@@ -14,7 +14,7 @@ final class LongStringBuilder: ValueBuilder {
         super.init(seed: seed, keeps: true)
     }
 
-    deinit { if let entry { Graveyard.free(entry) } }
+    deinit { if let entry { LazyFreeQueue.free(entry) } }
 
     override func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
         guard let entry else { return true }

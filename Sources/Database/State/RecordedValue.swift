@@ -42,7 +42,7 @@ final class RecordedValue {
     }
 
     /// Moves a collection to the lazy-free queue, since this may be the last reference to its pages.
-    func bury(in graveyard: Graveyard) {
-        if case .collection(let value) = content { graveyard.bury(value) }
+    func bury(in lazyFreeQueue: LazyFreeQueue) {
+        if case .collection(let value) = content { lazyFreeQueue.bury(value) }
     }
 }

@@ -56,7 +56,7 @@ package final class StateLoader {
 
     // MARK: feeding
 
-    /// Takes the next bytes, in the order in which `StateRecord.encode` appended them.
+    /// Takes the next bytes, in the order in which `StateView.encode` appended them.
     ///
     /// After an error, every later call throws the same error.
     package func load(_ bytes: ByteView) throws(StateFormatError) {
@@ -334,7 +334,7 @@ package final class StateLoader {
         let hash = keyspace.hashOf(entry.key)
         let location = keyspace.locate(hash)
         if location.subtable.find(entry.key, tag: location.tag) >= 0 || counts[database] == keys[database] {
-            Graveyard.free(entry)
+            LazyFreeQueue.free(entry)
             throw .bad("a key comes twice, or a database has more keys than it says")
         }
         keyspace.insert(entry, hash: hash)

@@ -3,7 +3,7 @@ import Base
 /// Computes a state machine's digest incrementally, for a checker that asks after every entry. It rereads only keys whose version
 /// changed.
 ///
-/// Like `StateRecord`, it assumes that every change of a value changes the version. Compare with `StateMachine.digest`
+/// Like `StateView`, it assumes that every change of a value changes the version. Compare with `StateMachine.digest`
 /// periodically.
 package final class DigestCache {
     /// Identifies one version of a key.

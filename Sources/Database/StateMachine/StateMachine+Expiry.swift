@@ -17,12 +17,12 @@ extension StateMachine {
     }
 
     /// Whether the lazy-free queue has data left for `freeDropped`.
-    package var hasDropped: Bool { !execution.graveyard.isEmpty }
+    package var hasDropped: Bool { !execution.lazyFreeQueue.isEmpty }
 
     /// Frees a bounded part of the lazy-free queue. The queue is not replicated, so a node may call this whenever it is idle.
     package func freeDropped(budget: Int = StateMachine.freedPerEntry) {
         var budget = budget
-        execution.graveyard.free(budget: &budget)
+        execution.lazyFreeQueue.free(budget: &budget)
     }
 
     /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 excludes user keys, but system keys still expire.

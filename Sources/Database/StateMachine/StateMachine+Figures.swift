@@ -15,7 +15,7 @@ extension StateMachine {
 
     /// Estimated memory of the data in bytes, including hash tables and the lazy-free queue.
     package var usedMemory: Int {
-        let held = execution.graveyard.pendingBytes + execution.records.heldBytes + pieces.memoryBytes
+        let held = execution.lazyFreeQueue.pendingBytes + execution.records.heldBytes + pieces.memoryBytes
         return execution.keyspaces.reduce(held) { $0 + $1.memoryBytes }
     }
 
@@ -39,7 +39,7 @@ extension StateMachine {
     }
 
     /// Whether this node has a partly applied large command.
-    package func hasPieces(of node: NodeID) -> Bool { pieces.partials.contains { $0.owner == node } }
+    package func hasFragments(of node: NodeID) -> Bool { pieces.partials.contains { $0.owner == node } }
 
     /// The digest of all replicated state except the keys.
     var headDigest: Digest {

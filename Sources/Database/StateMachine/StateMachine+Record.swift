@@ -1,27 +1,27 @@
 import Base
 
-// Point-in-time views of the state (`StateRecord`).
+// Point-in-time views of the state (`StateView`).
 extension StateMachine {
     /// The maximum number of views open at once.
-    package static let recordsMax = OpenRecords.recordsMax
+    package static let recordsMax = OpenViews.recordsMax
 
     /// The number of open views.
-    package var openRecords: Int { execution.records.count }
+    package var openViews: Int { execution.records.count }
 
     /// Opens a view of the current state in constant time. Call it between log entries. Returns nil if `recordsMax` views are
     /// open.
-    package func beginRecord() -> StateRecord? {
+    package func openView() -> StateView? {
         check(open == nil, "a record begins between two entries")
-        return openRecords < StateMachine.recordsMax ? StateRecord(self) : nil
+        return openViews < StateMachine.recordsMax ? StateView(self) : nil
     }
 
     /// Discards all sessions and partial commands, for restoring the state into another cluster. Otherwise the new cluster's
     /// nodes, whose incarnation numbers may be lower, would have their commands skipped as stale.
-    package func forgetRuns() {
-        check(open == nil && openRecords == 0, "runs are forgotten between two entries, and of no state that is being recorded")
+    package func resetSessions() {
+        check(open == nil && openViews == 0, "runs are forgotten between two entries, and of no state that is being recorded")
         for session in sessions.sessions { runsOver(of: session.node, before: Incarnation(UInt64.max)) }
         sessions = SessionTable()
-        pieces = PieceTable()
+        pieces = FragmentTable()
     }
 
     /// Moves all data to the lazy-free queue. Afterwards only `freeDropped` and `hasDropped` may be used.
@@ -39,14 +39,14 @@ extension StateMachine {
     /// For tests of the digest check: adds a key without a log entry, as a bug or faulty RAM would. False if that can't be done
     /// now.
     package func corrupt(key: ByteView, database: Int) -> Bool {
-        if open != nil || isSuspended || openRecords > 0 || changes == 0 { return false }
+        if open != nil || isSuspended || openViews > 0 || changes == 0 { return false }
         let stamp = ChangeStamp(version: changes, usage: 0)
         execution.keyspaces[database].setString(key, key, form: .plain, deadline: .none, stamp: stamp)
         return true
     }
 }
 
-extension StateRecord {
+extension StateView {
     /// Appends the header item: all replicated state except the keys.
     static func append(headOf machine: StateMachine, to output: ByteBuffer) {
         output.append(byte: StateFormat.headItem)

@@ -24,7 +24,7 @@ extension StateMachine {
     }
 
     /// Resumes the suspended read.
-    package func goOnReading(willReply: () -> Void) {
+    package func resumeRead(willReply: () -> Void) {
         check(open == nil && execution.isRead, "a read goes on that has begun")
         execution.goOn(willReply)
     }
@@ -36,11 +36,11 @@ extension StateMachine {
     }
 
     /// The suspended function's name or script's hash, and the arguments of the logged command that runs it.
-    package var scriptAtWork: (name: [UInt8], isFunction: Bool, words: [[UInt8]])? {
+    package var runningScript: (name: [UInt8], isFunction: Bool, words: [[UInt8]])? {
         guard isSuspended, let engine = execution.scriptRunner, let name = engine.nameAtWork else { return nil }
-        if execution.isRead { return (name, engine.isFunctionAtWork, []) }
+        if execution.isRead { return (name, engine.isFunctionRunning, []) }
         let words = execution.arguments
-        return (name, engine.isFunctionAtWork, (0..<words.count).map { words[$0].array })
+        return (name, engine.isFunctionRunning, (0..<words.count).map { words[$0].array })
     }
 
     /// How many scripts and functions this node has run.

@@ -1,16 +1,16 @@
 import Base
 import RESP
 
-/// Prefetches the keys of the next commands, so that their cache misses overlap (`KeyWarmer`). This never affects results.
+/// Prefetches the keys of the next commands, so that their cache misses overlap (`KeyPrefetcher`). This never affects results.
 extension StateMachine {
     /// The maximum number of keys prefetched together.
-    package static let warmedKeysMax = KeyWarmer.window
+    package static let prefetchedKeysMax = KeyPrefetcher.window
 
-    /// Prefetches keys from `next` until it returns nil, at most `warmedKeysMax`.
+    /// Prefetches keys from `next` until it returns nil, at most `prefetchedKeysMax`.
     @inline(__always)
     package func warmKeys(_ next: () -> (database: Int, key: ByteView)?) {
         var (database, keyspace) = (0, execution.keyspaces[0])
-        for _ in 0..<KeyWarmer.window {
+        for _ in 0..<KeyPrefetcher.window {
             guard let found = next() else { break }
             if found.database != database { (database, keyspace) = (found.database, execution.keyspaces[found.database]) }
             // A long argument is probably a script or a fragment, not a key, so don't hash it.

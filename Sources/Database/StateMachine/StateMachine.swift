@@ -65,7 +65,7 @@ package final class StateMachine {
     var open: OpenEntry?
     /// Incarnations that first appeared in the open entry. The clients of their predecessors have yet to be cleaned up.
     private var runsBegun: [(owner: NodeID, incarnation: Incarnation)] = []
-    var pieces = PieceTable()
+    var pieces = FragmentTable()
 
     /// The item that `nextItem` found.
     package var current: Item { execution.item }
@@ -86,7 +86,7 @@ package final class StateMachine {
     var host: (any TransactionHost)?
 
     var table: CommandTable
-    var warmer = KeyWarmer()
+    var warmer = KeyPrefetcher()
 
     /// Creates an empty state.
     ///
@@ -152,7 +152,7 @@ package final class StateMachine {
 
     /// Returns the next item, skipping duplicates, out-of-order items and items of earlier incarnations; nil at the end.
     private static func advance(
-        _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ pieces: inout PieceTable,
+        _ entry: inout OpenEntry, _ arguments: Arguments, _ sessions: inout SessionTable, _ pieces: inout FragmentTable,
         _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Item? {
         while true {
@@ -192,7 +192,7 @@ package final class StateMachine {
 
     /// Reads the next batch's header; false at the end of the payload.
     private static func beginBatch(
-        _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ pieces: inout PieceTable,
+        _ entry: inout OpenEntry, _ sessions: inout SessionTable, _ pieces: inout FragmentTable,
         _ statistics: inout DatabaseStatistics, _ runsBegun: inout [(owner: NodeID, incarnation: Incarnation)]
     ) -> Bool {
         if entry.batch != nil { check(entry.reader.offset == entry.batchEnd, "a batch's items fill its bytes") }
@@ -251,7 +251,7 @@ package final class StateMachine {
     /// Whether the last command blocked. Its reply comes later through `Deliveries`.
     package var isWaiting: Bool { execution.blocking.isBlocked }
 
-    /// The id of the pending delivery that the last command created (`Handovers`); 0 for none.
+    /// The id of the pending delivery that the last command created (`PendingDeliveries`); 0 for none.
     package var handover: UInt64 { execution.blocking.handover }
 
     private func executeCommand(_ reply: ReplyWriter) {
@@ -274,7 +274,7 @@ package final class StateMachine {
         execution.endCommand()
         if execution.isObserved { execution.settle() }
         var budget = StateMachine.freedPerEntry
-        execution.graveyard.free(budget: &budget)
+        execution.lazyFreeQueue.free(budget: &budget)
         appliedIndex = entry.index
         appliedTerm = entry.term
         open = nil
@@ -294,7 +294,7 @@ package final class StateMachine {
     }
 
     /// The nodes that have a session, in ascending order.
-    package var nodesWithRuns: [NodeID] { sessions.sessions.map(\.node) }
+    package var nodesWithSessions: [NodeID] { sessions.sessions.map(\.node) }
     package var sessionCount: Int { sessions.sessions.count }
 
     // MARK: reading

@@ -32,7 +32,7 @@ struct TreePath {
     }
 
     /// Expands the compact form of a path.
-    init(root: Page, _ way: TreeWay) {
+    init(root: Page, _ way: CompactTreePath) {
         self.init(root: root)
         for level in 0..<way.depth { descend(way[level]) }
         check(leaf.isSame(way.leaf), "a way leads to its leaf")
@@ -135,7 +135,7 @@ struct TreePath {
     /// Stores an unshared leaf that was changed in place or moved. Its count changed by `change`, its first element is the same,
     /// and it needs no merge or split.
     @inline(__always)
-    mutating func commit(_ way: TreeWay, leaf: Page, change: Int) {
+    mutating func commit(_ way: CompactTreePath, leaf: Page, change: Int) {
         check(!way.isShared, "only what nobody else has is changed in place")
         if way.depth == 0 {
             root = leaf

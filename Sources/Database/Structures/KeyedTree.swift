@@ -179,8 +179,8 @@ import Base
 
     /// The path to where (`key`, `member`) is or would be.
     @inline(__always)
-    private func way(_ key: UInt64, _ member: ByteView) -> TreeWay {
-        var way = TreeWay(root: root)
+    private func way(_ key: UInt64, _ member: ByteView) -> CompactTreePath {
+        var way = CompactTreePath(root: root)
         let isLarge = self.isLarge
         while way.leaf.isInner {
             let node = CountedNode(page: way.leaf)
@@ -238,7 +238,7 @@ import Base
     }
 
     @inline(never)
-    private mutating func replaceShared(_ way: TreeWay, _ index: Int, _ value: ByteView) {
+    private mutating func replaceShared(_ way: CompactTreePath, _ index: Int, _ value: ByteView) {
         let path = TreePath(root: root, way)
         var leaf = writable(path)
         leaf.replaceValue(at: index, with: value, inlineMax: inlineMax)
@@ -248,7 +248,7 @@ import Base
     /// The part of `put` that changes more than a leaf.
     @inline(never)
     private mutating func insert(
-        _ way: TreeWay, at index: Int, _ key: UInt64, _ member: KeyedElement, _ value: ByteView, fits: Bool
+        _ way: CompactTreePath, at index: Int, _ key: UInt64, _ member: KeyedElement, _ value: ByteView, fits: Bool
     ) {
         let path = TreePath(root: root, way)
         var leaf = writable(path)
@@ -309,7 +309,7 @@ import Base
 
     /// The part of `removeValue` that changes more than a leaf.
     @inline(never)
-    private mutating func remove(_ way: TreeWay, at index: Int) {
+    private mutating func remove(_ way: CompactTreePath, at index: Int) {
         let path = TreePath(root: root, way)
         var leaf = writable(path)
         leaf.remove(at: index)

@@ -26,7 +26,7 @@ extension Execution {
         if names == SentinelNames.first {
             removeRecord(.sentinelNames, .empty)
         } else {
-            setRecord(.sentinelNames, .empty, text)
+            setSystemKey(.sentinelNames, .empty, text)
         }
         sentinelNames = names
     }
@@ -34,7 +34,7 @@ extension Execution {
 
 /// A single system key, present only if the names differ from the default.
 struct SentinelNameRecords: SystemTable {
-    static let kind = SystemRecordKind.sentinelNames
+    static let kind = SystemKeyKind.sentinelNames
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         key.isEmpty && SentinelNames.names(value) != nil

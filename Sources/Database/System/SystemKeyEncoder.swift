@@ -13,7 +13,7 @@ struct SystemKeyEncoder {
     private let historyValue: ByteBuffer = ByteBuffer(capacity: 64)
 
     /// The key in the system keyspace; valid until the next call.
-    func key(_ kind: SystemRecordKind, _ name: ByteView) -> ByteView {
+    func key(_ kind: SystemKeyKind, _ name: ByteView) -> ByteView {
         fullKey.removeAll()
         fullKey.append(byte: kind.rawValue)
         fullKey.append(name)

@@ -1,7 +1,7 @@
 import Base
 
 /// The kinds of system keys ("system records"). Raw values are part of the state file format.
-package enum SystemRecordKind: UInt8, CaseIterable {
+package enum SystemKeyKind: UInt8, CaseIterable {
     /// A blocked command.
     case waiter = 1
     /// A pending delivery: a popped element that its client has not confirmed.
@@ -43,21 +43,21 @@ extension Execution {
     /// Sets or overwrites a system key.
     ///
     /// - Parameter deadline: its expiry time, in milliseconds since 1970 (`systemRecordExpired`).
-    package func setRecord(_ kind: SystemRecordKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
+    package func setSystemKey(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteView, deadline: Int64? = nil) {
         let stamp = stamp()
         system.setString(
             systemKeys.key(kind, key), value, form: .plain, deadline: deadline.map { .at($0) } ?? .none, stamp: stamp)
     }
 
     /// The value of a system key, valid until the next change; nil if it does not exist.
-    package func record(_ kind: SystemRecordKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
+    package func record(_ kind: SystemKeyKind, _ key: ByteView) -> ByteView? { recordEntry(kind, key)?.bytes }
 
     /// A system key with its expiry time, even if that has passed.
-    func recordEntry(_ kind: SystemRecordKind, _ key: ByteView) -> StoredKey? { system.find(systemKeys.key(kind, key)) }
+    func recordEntry(_ kind: SystemKeyKind, _ key: ByteView) -> StoredKey? { system.find(systemKeys.key(kind, key)) }
 
     /// Removes a system key; false if it does not exist.
     @discardableResult
-    package func removeRecord(_ kind: SystemRecordKind, _ key: ByteView) -> Bool {
+    package func removeRecord(_ kind: SystemKeyKind, _ key: ByteView) -> Bool {
         let key = systemKeys.key(kind, key)
         if system.find(key) == nil { return false }
         _ = stamp()
@@ -65,7 +65,7 @@ extension Execution {
     }
 
     /// Calls `body` with the key, value and expiry time of every system key of a kind, in no particular order.
-    package func forEachRecord(_ kind: SystemRecordKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
+    package func forEachRecord(_ kind: SystemKeyKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
         if system.count == 0 { return }
         system.forEachSubtable { subtable in
             for index in 0..<Subtable.slots {

@@ -3,10 +3,10 @@ import RESP
 
 /// Handles the system keys of one kind: validates and indexes them, and cleans them up.
 ///
-/// They are written with `Execution.setRecord`. Their keyspace provides serialization, digests, expiry and memory accounting. To
-/// add a table, add a `SystemRecordKind`, a type that conforms to this protocol, and a line in `SystemTables.all`.
+/// They are written with `Execution.setSystemKey`. Their keyspace provides serialization, digests, expiry and memory accounting. To
+/// add a table, add a `SystemKeyKind`, a type that conforms to this protocol, and a line in `SystemTables.all`.
 protocol SystemTable: SendableMetatype {
-    static var kind: SystemRecordKind { get }
+    static var kind: SystemKeyKind { get }
     /// Which of its keys have an expiry time.
     static var deadlines: SystemTables.Deadlines { get }
 
@@ -69,7 +69,7 @@ enum SystemTables {
     ]
 
     /// The table of a kind.
-    static func of(_ kind: SystemRecordKind) -> any SystemTable.Type {
+    static func of(_ kind: SystemKeyKind) -> any SystemTable.Type {
         guard let table = all.first(where: { $0.kind == kind }) else {
             unreachable("every kind of system record has a table")
         }
@@ -121,7 +121,7 @@ extension Execution {
             for index in 0..<Subtable.slots {
                 guard isSound, let entry = subtable.entry(at: index) else { continue }
                 guard entry.isString, entry.integer == nil, !entry.key.isEmpty,
-                    let kind = SystemRecordKind(rawValue: entry.key[0]),
+                    let kind = SystemKeyKind(rawValue: entry.key[0]),
                     let place = SystemTables.all.firstIndex(where: { $0.kind == kind }),
                     SystemTables.all[place].deadlines.allows(entry.deadline)
                 else {
@@ -137,7 +137,7 @@ extension Execution {
     /// Removes an expired system key and notifies its table.
     func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
-        guard let kind = SystemRecordKind(rawValue: key[0]) else { unreachable("a system record has a kind") }
+        guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system record has a kind") }
         changes += 1
         let removed = system.remove(entry.key)
         check(removed, "only a record that is there expires")

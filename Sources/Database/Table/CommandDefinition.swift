@@ -96,7 +96,7 @@ package struct CommandTraits: OptionSet, Sendable {
     /// Moves an element between lists. Redis flags such a command `denyoom`, but the data hardly grows, so a node that is short of
     /// memory or disk space still accepts it.
     package static let movesElement: CommandTraits = CommandTraits(rawValue: 1 << 0)
-    /// May appear in a stored pending delivery, to put a popped element back (`Handovers`).
+    /// May appear in a stored pending delivery, to put a popped element back (`PendingDeliveries`).
     package static let undoesPop: CommandTraits = CommandTraits(rawValue: 1 << 1)
     /// Scripts may call it only from cluster version 2 on.
     package static let noScriptInVersion1: CommandTraits = CommandTraits(rawValue: 1 << 2)

@@ -31,7 +31,7 @@ extension Execution {
     package func carryOutOnce() {
         let id = arguments[1]
         if let objection = Execution.objection(toID: id) { return reply.error(objection) }
-        if isOnceAtWork { return reply.error("ERR KV.ONCE can't stand within another, nothing was executed") }
+        if isOnceRunning { return reply.error("ERR KV.ONCE can't stand within another, nothing was executed") }
         let words = onceCapture.arguments
         words.take(arguments, from: 2, count: arguments.count - 2)
         let resolution = table.resolve(words)

@@ -49,7 +49,7 @@ extension Execution {
         let value = ByteBuffer(capacity: 16)
         value.append(byte: entry == nil ? 0 : 1)
         value.append(integer: Int64(fields))
-        setRecord(.watch, recordKey, value.view)
+        setSystemKey(.watch, recordKey, value.view)
         watches.add(
             WatchTable.Key(
                 database: database, name: name.array, wasAlive: entry != nil, fields: fields),
@@ -132,7 +132,7 @@ extension Execution {
         for watcher in broken {
             forgetRecords(watcher)
             watches.forgetKeys(watcher)
-            setRecord(.watch, systemKeys.client(watcher.client), ByteView("!"))
+            setSystemKey(.watch, systemKeys.client(watcher.client), ByteView("!"))
         }
         endCommand()
     }

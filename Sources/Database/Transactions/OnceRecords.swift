@@ -3,7 +3,7 @@ import RESP
 
 /// The system keys of KV.ONCE replies stored before cluster version 4 (`Execution.carryOutOnce`).
 struct OnceRecords: SystemTable {
-    static let kind = SystemRecordKind.onceReply
+    static let kind = SystemKeyKind.onceReply
     static let deadlines = SystemTables.Deadlines.all
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {

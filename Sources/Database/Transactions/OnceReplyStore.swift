@@ -56,13 +56,13 @@ final class OnceReplyStore {
         let deadline = execution.nowMilliseconds + Int64(limits.seconds) * 1000
         guard let key else {
             once.id.withView { id in
-                execution.setRecord(.onceReply, id, value.view, deadline: deadline)
+                execution.setSystemKey(.onceReply, id, value.view, deadline: deadline)
                 sharedWindow.add(sequence, id, bytes: id.count + value.count)
             }
             return forgetOldest(execution)
         }
         key.withView { key in
-            execution.setRecord(.userOnceReply, key, value.view, deadline: deadline)
+            execution.setSystemKey(.userOnceReply, key, value.view, deadline: deadline)
             userWindows.add(key, sequence: sequence, valueBytes: value.count)
             while let oldest = userWindows.excess(over: limits, after: key) { oldest.withView { forget($0, execution) } }
         }

@@ -10,7 +10,7 @@ package protocol TransactionHost: AnyObject {
     func answer(_ command: Command, _ words: Arguments, _ reply: ReplyWriter) -> ReplyWriter
 
     /// Called after a command of the transaction has executed and replied.
-    func carriedOut(_ command: Command, _ words: Arguments)
+    func didExecute(_ command: Command, _ words: Arguments)
 }
 
 /// Transactions. A transaction is one log item, so it is atomic and no other command runs in between.
@@ -61,7 +61,7 @@ extension StateMachine {
     private func carryOut(_ item: TransactionItem.Reader, behind done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
         for number in done..<item.commands {
-            if number % KeyWarmer.window == 0 { warm(item, from: first) }
+            if number % KeyPrefetcher.window == 0 { warm(item, from: first) }
             let count = item.next()
             innerArguments.take(arguments.views, from: first, count: count)
             first += count
@@ -70,7 +70,7 @@ extension StateMachine {
                 let (rest, next, writer) = (item, first, reply)
                 return execution.whenOver { [unowned self] in
                     if case .command(let command) = execution.table.resolve(innerArguments) {
-                        host?.carriedOut(command, innerArguments)
+                        host?.didExecute(command, innerArguments)
                     }
                     carryOut(rest, behind: number + 1, from: next, writer)
                 }
@@ -87,19 +87,19 @@ extension StateMachine {
             return reply
         }
         if execution.checksRights, execution.refuses(command, innerArguments, .multi, reply) { return reply }
-        if execution.isOnceAtWork && command.isNodeSpecific {
+        if execution.isOnceRunning && command.isNodeSpecific {
             reply.error(Execution.nodeSpecificError)
         } else if command.body != nil {
             execution.call(command, innerArguments.views, reply: reply)
             if execution.isSuspended { return reply }
         } else if command.kind == .select {
             selectWithin(reply)
-        } else if execution.isOnceAtWork {
+        } else if execution.isOnceRunning {
             reply.error(text: "ERR a node answers '\(command.fullName)' by itself, which KV.ONCE can't repeat")
         } else if let host {
             reply = host.answer(command, innerArguments, reply)
         }
-        host?.carriedOut(command, innerArguments)
+        host?.didExecute(command, innerArguments)
         return reply
     }
 

@@ -80,7 +80,7 @@ struct UserOnceWindows {
 
 /// The replies of KV.ONCE from cluster version 4 on, when ids belong to a user. Values are those of `OnceRecords`.
 struct UserOnceRecords: SystemTable {
-    static let kind: SystemRecordKind = .userOnceReply
+    static let kind: SystemKeyKind = .userOnceReply
     static let deadlines: SystemTables.Deadlines = .all
 
     private var sequences: Set<UInt64> = []

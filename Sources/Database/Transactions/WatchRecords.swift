@@ -2,7 +2,7 @@ import Base
 
 /// The system keys of watches (`Execution.watchArguments`).
 struct WatchRecords: SystemTable {
-    static let kind = SystemRecordKind.watch
+    static let kind = SystemKeyKind.watch
 
     /// The clients with intact watches, and those with a broken watch.
     private var watching: Set<ClientReference> = []

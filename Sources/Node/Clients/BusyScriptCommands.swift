@@ -79,7 +79,7 @@ final class BusyScriptCommands {
     /// A read-only script runs only here and ends at once. A script in the log must end at the same instruction on every node.
     private func kill(_ connection: ClientConnection, isFunction: Bool) {
         let machine: StateMachine = replica.machine
-        if machine.scriptAtWork?.isFunction != isFunction {
+        if machine.runningScript?.isFunction != isFunction {
             let other: String =
                 isFunction ? "a script is running: use SCRIPT KILL" : "a function is running: use FUNCTION KILL"
             return clients.replyError(connection, "BUSY \(other).")
@@ -102,7 +102,7 @@ final class BusyScriptCommands {
 
     /// FUNCTION STATS
     private func describeScript(_ writer: ReplyWriter, since: Instant) {
-        let (counts, script) = (replica.machine.scriptFigures, replica.machine.scriptAtWork)
+        let (counts, script) = (replica.machine.scriptFigures, replica.machine.runningScript)
         let words: [[UInt8]] = reads.suspended?.words ?? script?.words ?? []
         writer.map(2)
         writer.bulk("running_script")

@@ -205,7 +205,7 @@ final class ClientReplies: ReplySink {
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
         monitors.configure(machine)
-        machine.tellsOfChanges = old.tellsOfChanges
+        machine.reportsChanges = old.reportsChanges
         // This node has not seen what changed in between.
         tracker.invalidateAll()
         closeClientsWithUnknownReplies(machine)

@@ -28,7 +28,7 @@ final class LeaderAnnouncer: NodeComponent {
         else { return }
         let before: NodeID? = announced
         announced = leader
-        guard let before, replica.machine.topicCounts != ListeningCounts() else { return }
+        guard let before, replica.machine.topicCounts != SubscriptionCounts() else { return }
         for connection in clients.ordered where connection.maySubscribe && !connection.isClosing {
             guard let new = address(of: leader, for: connection) else { continue }
             let old: String = address(of: before, for: connection).map { "\($0.host) \($0.port)" } ?? "unknown 0"

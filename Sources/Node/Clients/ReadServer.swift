@@ -89,7 +89,7 @@ final class ReadServer: NodeComponent {
         guard
             command.scope == .read
                 || !replica.machine.scriptMayWrite(command, arguments) && !connection.skipsNextReply
-                    && arguments.byteCount <= context.options.limits.wholeBytesMax
+                    && arguments.byteCount <= context.options.limits.unfragmentedBytesMax
         else { return nil }
         // Unlike other reads it does not follow writes through the log, where it could not call the node's own commands.
         if connection.proposalsInFlight > 0 { return .mustWait }
@@ -105,7 +105,7 @@ final class ReadServer: NodeComponent {
         proposer.noteContact(batch.since)
         served?.append((batch.since, machine.appliedIndex))
         while batch.served < batch.reads.count && !machine.isSuspended {
-            if batch.served % StateMachine.warmedKeysMax == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
+            if batch.served % StateMachine.prefetchedKeysMax == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
             guard let connection = clients[read.connection] else { continue }
@@ -332,7 +332,7 @@ final class ReadServer: NodeComponent {
         let machine: StateMachine = replica.machine
         var start: Int = 0
         machine.execution.notesUse = !read.connection.isNoTouch
-        machine.goOnReading {
+        machine.resumeRead {
             start = read.connection.output.count
             clients.limitReply(read.connection)
         }

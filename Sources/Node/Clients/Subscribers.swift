@@ -39,8 +39,8 @@ final class Subscribers: NodeComponent {
     /// Commands of the client that are still in flight may change this.
     func isSubscribed(_ connection: ClientConnection) -> Bool { connection.maySubscribe && !counts(of: connection).isEmpty }
 
-    func counts(of connection: ClientConnection) -> ListeningCounts {
-        if !connection.maySubscribe || isMuted(connection) { return ListeningCounts() }
+    func counts(of connection: ClientConnection) -> SubscriptionCounts {
+        if !connection.maySubscribe || isMuted(connection) { return SubscriptionCounts() }
         return replica.machine.listening(of: context.reference(to: connection))
     }
 
@@ -104,7 +104,7 @@ final class Subscribers: NodeComponent {
         if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
         clients.didReply(connection)
         // While replies are held, it is not the client that is slow.
-        if connection.output.count > context.configuration.listenerLimits.lowest && !gate.isHolding {
+        if connection.output.count > context.configuration.subscriberLimits.lowest && !gate.isHolding {
             enforceOutputLimit(connection)
         } else if connection.slowSince != nil {
             connection.slowSince = nil
@@ -124,7 +124,7 @@ final class Subscribers: NodeComponent {
     private var deliveredThrough: UInt64 { replica.machine.isSuspended ? sequenceBeforeTurn : replica.machine.changes }
 
     private func enforceOutputLimit(_ connection: ClientConnection) {
-        let (limits, bytes, now) = (context.configuration.listenerLimits, connection.output.count, context.now.instant)
+        let (limits, bytes, now) = (context.configuration.subscriberLimits, connection.output.count, context.now.instant)
         let since: Instant = connection.slowSince ?? now
         connection.slowSince = bytes > limits.soft ? since : nil
         let reason: String
@@ -202,7 +202,7 @@ final class Subscribers: NodeComponent {
 
     /// If the peer has crashed, its subscribers will reconnect to the other nodes at once and need a position to resume from.
     func noteLinkLost(to peer: NodeID, heardAt: Instant) {
-        guard !context.lifecycle.isStopping, replica.machine.hasListeners(peer),
+        guard !context.lifecycle.isStopping, replica.machine.hasSubscribers(peer),
             let incarnation = replica.machine.lastApplied(of: peer)?.incarnation
         else { return }
         proposer.propose(

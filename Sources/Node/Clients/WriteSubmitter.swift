@@ -4,7 +4,7 @@ import RESP
 
 /// Puts clients' commands into the proposal queue, with backpressure.
 ///
-/// A command of more than `wholeBytesMax` goes in fragments, a few at a time. All commands of a node are numbered in one order, so its other
+/// A command of more than `unfragmentedBytesMax` goes in fragments, a few at a time. All commands of a node are numbered in one order, so its other
 /// clients would otherwise wait for the whole of it.
 final class WriteSubmitter: NodeComponent {
     /// The command that is going into the log in fragments. It keeps its connection alive: a command that was received whole is executed even if
@@ -67,8 +67,8 @@ final class WriteSubmitter: NodeComponent {
         if !mayRunAhead(command, arguments, of: connection) { return .mustWait }
         if isQueueFull { return .noCapacity }
         subscribers.noteCommand(command, of: connection)
-        let wholeBytesMax: Int = context.options.limits.wholeBytesMax
-        if arguments.byteCountBound > wholeBytesMax, arguments.byteCount > wholeBytesMax, !arguments.areCopied {
+        let unfragmentedBytesMax: Int = context.options.limits.unfragmentedBytesMax
+        if arguments.byteCountBound > unfragmentedBytesMax, arguments.byteCount > unfragmentedBytesMax, !arguments.areCopied {
             return takeLarge(command, arguments, from: connection)
         }
         noteTaken(command, arguments, from: connection)
@@ -226,7 +226,7 @@ final class WriteSubmitter: NodeComponent {
         while !command.item.isComplete {
             if command.lastNumber > proposer.queue.appliedThrough && proposer.queue.bytes >= limits.pieceWindowBytes { break }
             command.item.appendPiece(
-                command.arguments, bytesMax: min(limits.pieceBytesMax, limits.wholeBytesMax), to: proposer.queue.gathering)
+                command.arguments, bytesMax: min(limits.pieceBytesMax, limits.unfragmentedBytesMax), to: proposer.queue.gathering)
             command.lastNumber = proposer.queue.nextNumber
             proposer.itemAdded()
         }

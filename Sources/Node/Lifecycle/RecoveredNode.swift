@@ -3,7 +3,7 @@ import Consensus
 import Database
 import Storage
 
-/// What a node reads from its data directory at start-up: the newest intact state file (`StateRecovery`), and the log after it (`GroupRecovery`).
+/// What a node reads from its data directory at start-up: the newest intact state file (`StateRecovery`), and the log after it (`ReplicaRecovery`).
 struct RecoveredNode {
     let states: StateRecovery
     let log: WriteAheadLog
@@ -23,9 +23,9 @@ struct RecoveredNode {
         try states.run()
         // The seed of the keyspace's hash is the same on every node. It is random per cluster, so that outsiders can't choose colliding keys.
         let seed: UInt64 = options.clusterID.high ^ options.clusterID.low
-        var recovery = GroupRecovery(
+        var recovery = ReplicaRecovery(
             machine: states.machine ?? StateMachine(seed: seed, table: options.commands, version: .first),
-            scriptStretch: options.scriptStretch, cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax),
+            scriptQuota: options.scriptQuota, cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax),
             progress: progress)
         recovery.applyMarker = marker
         let recovered = try WriteAheadLog.recover(from: source, identity: identity, options: options.log, visitor: &recovery)

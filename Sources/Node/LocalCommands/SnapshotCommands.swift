@@ -176,7 +176,7 @@ struct SnapshotCommands: LocalCommandFamily {
         return [
             ("id", .text("\(item.id)")),
             ("initiator", .number(UInt64(item.id.initiator.rawValue))),
-            ("state", .text(item.outcome.map { "\($0)" } ?? (item.isOfEarlierRun ? "stored" : "open"))),
+            ("state", .text(item.outcome.map { "\($0)" } ?? (item.isFromEarlierIncarnation ? "stored" : "open"))),
             ("strict", .number((item.manifest?.isStrict ?? item.summary?.isStrict ?? false) ? 1 : 0)),
             ("recorded-at", .number(item.id.milliseconds)),
             ("part", .text(item.partBytes != nil ? "stored" : isWriting ? "recording" : "none")),

@@ -46,7 +46,7 @@ final class HTTPEndpoints: NodeComponent {
             recorder.flush()
             recorder.rotateRecentTimes()
             recorder.sampleActivity()
-            answer(request, HTTPResponse(.ok, type: "application/json", ClusterPicture(view).text))
+            answer(request, HTTPResponse(.ok, type: "application/json", DashboardData(view).text))
         default: answer(request, HTTPResponse(.notFound, "not found; try /, /health, /ready, /metrics, /cluster.json\n"))
         }
     }

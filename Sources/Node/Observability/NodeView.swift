@@ -124,8 +124,8 @@ final class NodeView {
         var vitals = Vitals()
         let (times, machine) = (recorder.recentTimes.whole, replica.machine)
         vitals.commandsPerSecond = recorder.rates.commands
-        vitals.usualMicroseconds = times.percentile(0.5).rawValue / 1000
-        vitals.slowMicroseconds = times.percentile(0.99).rawValue / 1000
+        vitals.medianMicroseconds = times.percentile(0.5).rawValue / 1000
+        vitals.p99Microseconds = times.percentile(0.99).rawValue / 1000
         vitals.clients = UInt64(clients.count)
         vitals.keys = UInt64((0..<16).reduce(0) { $0 + machine.keyCount($1) })
         vitals.dataBytes = UInt64(machine.usedMemory)

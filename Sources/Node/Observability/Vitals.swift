@@ -5,8 +5,8 @@ struct Vitals: Equatable {
     /// Commands of the node's clients a second, lately.
     var commandsPerSecond: UInt64 = 0
     /// What half and 99 % of the commands of the last seconds took at most, in microseconds.
-    var usualMicroseconds: UInt64 = 0
-    var slowMicroseconds: UInt64 = 0
+    var medianMicroseconds: UInt64 = 0
+    var p99Microseconds: UInt64 = 0
     var clients: UInt64 = 0
     var keys: UInt64 = 0
     /// Bytes of the data, and of the process.
@@ -33,7 +33,7 @@ struct Vitals: Equatable {
     }
 
     private static let fields: [WritableKeyPath<Vitals, UInt64> & Sendable] = [
-        \.commandsPerSecond, \.usualMicroseconds, \.slowMicroseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
+        \.commandsPerSecond, \.medianMicroseconds, \.p99Microseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
         \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool,
     ]
 

@@ -116,9 +116,9 @@ final class Keepalives: NodeComponent {
     func notePartialFrame(on link: PeerLink) {
         // Only long frames count: a former leader also sends short ones, and would keep its followers from electing another.
         guard link.input.count > 1024, link.isOpen, let peer = link.peer, peer == replica.raft.leader,
-            context.now.instant - link.signOfLifeAt >= context.options.raft.heartbeatInterval
+            context.now.instant - link.partialFrameHeartbeatAt >= context.options.raft.heartbeatInterval
         else { return }
-        link.signOfLifeAt = context.now.instant
+        link.partialFrameHeartbeatAt = context.now.instant
         replica.receiveHeartbeat(from: peer)
     }
 }

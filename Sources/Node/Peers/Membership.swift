@@ -106,7 +106,7 @@ final class Membership: NodeComponent {
         }
         let isDue: Bool = inquiryAt <= context.now.instant
         if isDue { context.effects.dial += nodes }
-        if isDue || inquiryAt == .never { inquiryAt = context.now.instant + context.options.forlornAfter }
+        if isDue || inquiryAt == .never { inquiryAt = context.now.instant + context.options.reverseDialTimeout }
     }
 
     var activeDeadline: Instant { context.lifecycle.isStopping ? .never : inquiryAt }

@@ -21,7 +21,7 @@ final class PeerLink {
     var isOpen = false
     var isListedForOutput = false
     /// When a piece of a frame last counted as a heartbeat.
-    var signOfLifeAt = Instant(nanoseconds: 0)
+    var partialFrameHeartbeatAt = Instant(nanoseconds: 0)
     /// When bytes came last.
     var heardAt: Instant
     /// What the other side's monotonic clock showed in its last sign of life, and when that came.

@@ -66,7 +66,7 @@ final class PeerTransport: NodeComponent {
     private func dialDue(_ peer: Peer) -> Instant {
         if peer.link != nil || peer.isDialling { return .never }
         if context.id > peer.id { return peer.dialAt }
-        return peer.unlinkedSince.map { max(peer.dialAt, $0 + context.options.forlornAfter) } ?? .never
+        return peer.unlinkedSince.map { max(peer.dialAt, $0 + context.options.reverseDialTimeout) } ?? .never
     }
 
     func beforeProposing() {

@@ -65,7 +65,7 @@ final class RejoinGuard {
         if let place = context.options.damagedFiles {
             return noteDataLoss("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
         }
-        if replica.machine.nodesWithRuns.isEmpty { return }
+        if replica.machine.nodesWithSessions.isEmpty { return }
         let loss: String = "its log is missing, including all writes after entry \(replica.machine.appliedIndex)"
         if transport.peers.isEmpty { return context.log(.error, "\(loss): continuing without them") }
         noteDataLoss(loss, .error, vote: nil)

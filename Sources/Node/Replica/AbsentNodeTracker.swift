@@ -37,7 +37,7 @@ final class AbsentNodeTracker: NodeComponent {
     /// The state machine says which nodes these are: this node may never have seen them in a configuration.
     func trackRemovedNodes() {
         let known: [(id: NodeID, since: Instant)] = removed
-        removed = replica.machine.nodesWithRuns.filter { $0 != context.id && transport[$0] == nil }.map { node in
+        removed = replica.machine.nodesWithSessions.filter { $0 != context.id && transport[$0] == nil }.map { node in
             if let entry = known.first(where: { $0.id == node }) { return entry }
             declaredAt[node] = nil
             return (node, context.now.instant)
@@ -64,7 +64,7 @@ final class AbsentNodeTracker: NodeComponent {
     private var hasClientsOfEarlierIncarnation: Bool {
         let machine: StateMachine = replica.machine
         guard let last = machine.lastApplied(of: context.id)?.incarnation, last < context.incarnation else { return false }
-        return machine.hasListeners(context.id) || machine.hasWaiting(context.id)
+        return machine.hasSubscribers(context.id) || machine.hasWaiting(context.id)
     }
 
     // MARK: on the leader
@@ -101,7 +101,7 @@ final class AbsentNodeTracker: NodeComponent {
         guard let since else { return .never }
         let machine: StateMachine = replica.machine
         let isAbsent: Bool = machine.isAbsent(node)
-        guard isAbsent ? machine.hasHandovers(node) : machine.hasWaiting(node) || machine.hasListeners(node) else {
+        guard isAbsent ? machine.hasPendingDeliveries(node) : machine.hasWaiting(node) || machine.hasSubscribers(node) else {
             return .never
         }
         // A leader does not know how long earlier leaders had a link to the node.
@@ -113,7 +113,7 @@ final class AbsentNodeTracker: NodeComponent {
     /// When the clients of a removed node are to be forgotten. Their pending deliveries are requeued first.
     private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
         let machine: StateMachine = replica.machine
-        guard machine.clusterVersion >= .second, !machine.hasHandovers(node),
+        guard machine.clusterVersion >= .second, !machine.hasPendingDeliveries(node),
             machine.hasClients(of: node, before: Incarnation(.max))
         else { return .never }
         return max(max(since, replica.leadsSince) + context.options.goneAfter, retryAt(node))

@@ -17,7 +17,7 @@ final class DigestCheck {
     private var changesAtLastRound: UInt64?
     /// The voters named by a request in the entry that is being applied.
     private var requestedVoters: [NodeID]?
-    private var record: StateRecord?
+    private var record: StateView?
     private var findings: [DigestTally.Finding] = []
 
     /// Rounds in which a majority confirmed this node's digest, and the index of the latest.
@@ -69,7 +69,7 @@ final class DigestCheck {
         requestedVoters = nil
         (lastRoundAt, changesAtLastRound) = (now, machine.changes)
         tally.begin(index: machine.appliedIndex, voters: voters)
-        if record == nil { record = machine.beginRecord() }
+        if record == nil { record = machine.openView() }
     }
 
     /// Digests about `budgetBytes` of the state. Returns the arguments of `Notice.digestComputed` at the end.

@@ -25,7 +25,7 @@ struct ProposalQueue {
     private(set) var batchBytes = 0
     /// Items of the open batch.
     let gathering = ByteBuffer(capacity: 1 << 16)
-    private(set) var gatheredCount = 0
+    private(set) var openCount = 0
     /// The header of the batch that is being sealed; reused.
     private let header = ByteBuffer(capacity: 64)
     /// Number of the next command.
@@ -45,24 +45,24 @@ struct ProposalQueue {
     /// Bytes of all commands not yet applied.
     var bytes: Int { batchBytes + gathering.count }
     /// Whether the open batch has commands.
-    var hasGathered: Bool { gatheredCount > 0 }
+    var hasGathered: Bool { openCount > 0 }
     /// Whether every command is applied.
-    var isEmpty: Bool { batches.isEmpty && gatheredCount == 0 }
+    var isEmpty: Bool { batches.isEmpty && openCount == 0 }
 
     /// Counts the item that was just appended to `gathering` and returns its number.
     mutating func gathered() -> UInt64 {
-        gatheredCount += 1
+        openCount += 1
         nextNumber += 1
         return nextNumber - 1
     }
 
     /// Closes the open batch, if there is anything in it, in the turn in which its commands were taken.
     mutating func seal(now: Instant) {
-        if gatheredCount == 0 { return }
-        let first = nextNumber - UInt64(gatheredCount)
+        if openCount == 0 { return }
+        let first = nextNumber - UInt64(openCount)
         header.removeAll()
         CommandBatch.appendBatchHeader(
-            owner: owner, incarnation: incarnation, first: first, count: gatheredCount, byteCount: gathering.count, to: header)
+            owner: owner, incarnation: incarnation, first: first, count: openCount, byteCount: gathering.count, to: header)
         let size = header.count + gathering.count
         let bytes = [UInt8](unsafeUninitializedCapacity: size) { target, count in
             UnsafeMutableRawBufferPointer(target).copyBytes(from: header.view.rawBuffer)
@@ -70,13 +70,13 @@ struct ProposalQueue {
                 .copyBytes(from: gathering.view.rawBuffer)
             count = size
         }
-        let batch = Batch(firstNumber: first, count: gatheredCount, bytes: bytes)
+        let batch = Batch(firstNumber: first, count: openCount, bytes: bytes)
         check(batches.last.map { $0.lastNumber + 1 == first } ?? (first == appliedThrough + 1), "proposals are numbered densely")
         batches.append(batch)
         takenAt.append((batch.lastNumber, now))
         batchBytes += batch.bytes.count
         gathering.removeAll(keeping: 1 << 20)
-        gatheredCount = 0
+        openCount = 0
     }
 
     /// When the command of a number was taken. Asked for in order of the numbers; nil for one that was asked for before.
@@ -90,7 +90,7 @@ struct ProposalQueue {
     ///
     /// Those that are urgent go all the same.
     mutating func takeUnsent(windowBytes: Int, _ body: (Batch) -> Void) {
-        if sentThrough + 1 == nextNumber - UInt64(gatheredCount) { return }
+        if sentThrough + 1 == nextNumber - UInt64(openCount) { return }
         var bytes = 0
         for index in 0..<batches.count {
             let batch = batches[index]

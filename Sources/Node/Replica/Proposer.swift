@@ -154,6 +154,7 @@ final class Proposer: NodeComponent {
     var leak: String? {
         if !queue.isEmpty || queue.bytes != 0 { return "commands in flight" }
         let isCurrent: Bool = replica.machine.lastApplied(of: context.id)?.incarnation == context.incarnation
-        return isCurrent && replica.machine.hasPieces(of: context.id) ? "fragments of a command that no client is sending" : nil
+        return isCurrent && replica.machine.hasFragments(of: context.id)
+            ? "fragments of a command that no client is sending" : nil
     }
 }

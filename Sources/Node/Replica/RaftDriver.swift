@@ -73,7 +73,7 @@ final class RaftDriver: NodeComponent {
         }
         for grant in drained.readable { reads.granted(grant) }
         for id in drained.failedReads { reads.failed(id) }
-        if drained.isWholeAgain { rejoin.resyncCompleted() }
+        if drained.isResyncComplete { rejoin.resyncCompleted() }
         reads.serveConfirmed()
         for load in drained.loads { requestEntries(load) }
         for install in drained.installs { fetcher.fetch(install) }

@@ -180,7 +180,7 @@ final class Replica: NodeComponent {
 
     // MARK: Raft's inputs after a start (`RejoinGuard`)
 
-    func skipTerms(_ count: UInt64) { raft.termsPassedOver = count }
+    func skipTerms(_ count: UInt64) { raft.termsToSkip = count }
     func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.cameBackWithLess(vote: vote, now: context.now) }
     func endWithholding() { raft.endReserve() }
 

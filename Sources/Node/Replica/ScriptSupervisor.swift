@@ -55,7 +55,7 @@ final class ScriptSupervisor: NodeComponent {
     func beforeProposing() {
         let machine: StateMachine = replica.machine
         guard machine.isSuspended, replica.raft.role == .leader, let script = machine.scriptInLog,
-            let quotas = machine.stretchesWanted
+            let quotas = machine.quotasWanted
         else { return }
         if let granted, granted.script == script, granted.quotas >= quotas { return }
         granted = (script, quotas)
@@ -73,7 +73,7 @@ final class ScriptSupervisor: NodeComponent {
     }
 
     var busyError: String {
-        let (what, command) = replica.machine.scriptAtWork?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
+        let (what, command) = replica.machine.runningScript?.isFunction == true ? ("function", "FUNCTION") : ("script", "SCRIPT")
         return "BUSY a \(what) is running; the command was not executed. \(command) KILL stops it if it has written nothing; "
             + "otherwise it runs until it finishes or reaches script-max-instructions."
     }

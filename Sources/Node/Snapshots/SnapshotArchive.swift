@@ -21,14 +21,14 @@ final class SnapshotArchive {
         /// Nil: open, or of an earlier run of a node that did not begin it.
         var outcome: SnapshotOutcome?
         /// Found on the disk.
-        var isOfEarlierRun = false
+        var isFromEarlierIncarnation = false
 
         var files: [FileName] {
             (partBytes == nil ? [] : [SnapshotFile.part(id).name])
                 + (manifestBytes == nil && !hasDamagedManifest ? [] : [SnapshotFile.manifest(id).name])
         }
 
-        var isOver: Bool { outcome != nil || isOfEarlierRun }
+        var isOver: Bool { outcome != nil || isFromEarlierIncarnation }
     }
 
     /// Snapshots that are remembered; the participant's limit on open ones is 64.
@@ -69,7 +69,7 @@ final class SnapshotArchive {
                 }
             }
         }
-        for index in items.indices { items[index].isOfEarlierRun = true }
+        for index in items.indices { items[index].isFromEarlierIncarnation = true }
         items = items.ordered { $0.id < $1.id }
         trim()
     }

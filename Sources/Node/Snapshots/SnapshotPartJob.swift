@@ -13,7 +13,7 @@ final class SnapshotPartJob {
     }
 
     let id: SnapshotID
-    let record: StateRecord
+    let record: StateView
     /// Nil once it is encoded.
     private var state: LocalState.Encoder?
     var writer: StateFileWriter
@@ -31,7 +31,7 @@ final class SnapshotPartJob {
     var readBack: FileReadBack?
     let scratch = ByteBuffer(capacity: 1 << 16)
 
-    init(_ id: SnapshotID, _ record: StateRecord, _ state: LocalState, _ writer: StateFileWriter) {
+    init(_ id: SnapshotID, _ record: StateView, _ state: LocalState, _ writer: StateFileWriter) {
         self.id = id
         self.record = record
         self.state = LocalState.Encoder(state)
@@ -89,7 +89,7 @@ final class SnapshotPartJob {
 }
 
 /// A manifest on its way to the disk and back.
-struct ManifestUnderWay {
+struct PendingManifest {
     /// The operations that write it, and the one that makes it a file.
     let steps: [UInt64]
     let number: UInt64

@@ -25,7 +25,7 @@ final class SnapshotPartWriter {
     private let space: DiskSpace
     private let budget: BackgroundBudget
     private let downloads: SnapshotDownloads
-    private(set) var manifests: [ManifestUnderWay] = []
+    private(set) var manifests: [PendingManifest] = []
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ archive: SnapshotArchive,
@@ -75,7 +75,7 @@ final class SnapshotPartWriter {
 
     /// Returns false if no further point-in-time view can be opened.
     func begin(_ id: SnapshotID, _ state: LocalState) -> Bool {
-        guard let record = replica.machine.beginRecord() else { return false }
+        guard let record = replica.machine.openView() else { return false }
         let header: StateFileHeader = store.header(
             index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: replica.raft.configuration,
             snapshot: id.rawValue)
@@ -181,7 +181,7 @@ final class SnapshotPartWriter {
         writer.finish()
         let steps: [UInt64] = disk.emit(writer.takeOperations())
         manifests.append(
-            ManifestUnderWay(steps: steps, number: disk.emit(writer.publish), manifest: manifest, file: disk.readBack(writer)))
+            PendingManifest(steps: steps, number: disk.emit(writer.publish), manifest: manifest, file: disk.readBack(writer)))
     }
 
     /// Manifests are small, so each is read back at once.

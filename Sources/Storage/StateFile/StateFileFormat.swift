@@ -20,7 +20,7 @@ package struct StateFileSection: RawRepresentable, Hashable, Sendable, CustomStr
 
     /// A group as consensus sees it: term, vote, role, log range, progress.
     package static let group = StateFileSection(rawValue: 1)
-    /// The database with its sessions, as `StateRecord` encodes it.
+    /// The database with its sessions, as `StateView` encodes it.
     package static let database = StateFileSection(rawValue: 2)
     /// The state of the channels between nodes.
     package static let channels = StateFileSection(rawValue: 3)

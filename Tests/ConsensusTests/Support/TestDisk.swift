@@ -92,7 +92,7 @@ struct TestDisk {
         return copy.recover()
     }
 
-    /// What recovery reads, as `GroupRecovery` would: the state file wins where the log ends before it or differs there.
+    /// What recovery reads, as `ReplicaRecovery` would: the state file wins where the log ends before it or differs there.
     mutating func recover() -> RecoveredState {
         if term(at: state.index) != state.term {
             (baseIndex, baseTerm) = (state.index, state.term)

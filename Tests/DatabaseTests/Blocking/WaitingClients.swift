@@ -132,7 +132,7 @@ final class WaitingClients {
 
     /// The state as it is stored.
     func recorded() throws -> ByteBuffer {
-        let record = try #require(machine.beginRecord())
+        let record = try #require(machine.openView())
         let output = ByteBuffer()
         while !record.encode(into: output, budgetBytes: 10_000) {}
         return output

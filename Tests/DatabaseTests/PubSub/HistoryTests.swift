@@ -31,7 +31,7 @@ import Testing
     }
 
     private func copy(_ machine: TestMachine) throws -> TestMachine {
-        let record = try #require(machine.machine.beginRecord())
+        let record = try #require(machine.machine.openView())
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
         let loader = StateLoader()

@@ -78,9 +78,9 @@ import Testing
     @Test func theOldestScriptsAreForgotten() {
         let machine = TestMachine()
         machine.run(["script", "load", "return 'kept'"])
-        for number in 0...ScriptShelf.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
-        #expect(machine.machine.execution.system.count == ScriptShelf.evaluatedMax + 1)
-        #expect(machine.machine.execution.scripts.evaluatedCount == ScriptShelf.evaluatedMax)
+        for number in 0...ScriptCache.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
+        #expect(machine.machine.execution.system.count == ScriptCache.evaluatedMax + 1)
+        #expect(machine.machine.execution.scripts.evaluatedCount == ScriptCache.evaluatedMax)
         let hashes = ["return 0", "return 1", "return 'kept'"].map { text in
             String(decoding: Array(text.utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
@@ -95,13 +95,13 @@ import Testing
             #expect(replies[0] == replies[1], "\(words[0])")
             return replies[0]
         }
-        for number in 0..<ScriptShelf.evaluatedMax { _ = both(["eval", "return \(number)", "0"]) }
+        for number in 0..<ScriptCache.evaluatedMax { _ = both(["eval", "return \(number)", "0"]) }
         // They keep their places in the order of the first machine.
         for number in stride(from: 0, to: 100, by: 2) { _ = both(["script", "load", "return \(number)"]) }
         machines[1].machine.indexSystemRecords()
         machines[1].machine.execution.scriptRunner = nil
         for number in 0..<100 { _ = both(["eval", "return 'new \(number)'", "0"]) }
-        let hashes = (0..<ScriptShelf.evaluatedMax).map { number in
+        let hashes = (0..<ScriptCache.evaluatedMax).map { number in
             String(decoding: Array("return \(number)".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
         let known = both(["script", "exists"] + hashes).split(separator: "\r\n").dropFirst()
@@ -113,7 +113,7 @@ import Testing
     /// Where there is no room to keep a script it runs all the same, and is not known afterwards.
     @Test func aScriptWithoutRoomRuns() {
         let machine = TestMachine()
-        machine.machine.execution.scripts.add(1, [], bytes: ScriptShelf.bytesMax, isLoaded: true)
+        machine.machine.execution.scripts.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
         #expect(eval(machine, "return 1") == ":1")
         expect(machine, [("script exists e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "*1|:0")])
         #expect(machine.run(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
@@ -125,9 +125,9 @@ import Testing
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)
         for number in 0..<140 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
-        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 134)
+        #expect(execution.scripts.byteCount <= ScriptCache.bytesMax && execution.scripts.evaluatedCount == 134)
         #expect(machine.run(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
-        #expect(execution.scripts.byteCount <= ScriptShelf.bytesMax && execution.scripts.evaluatedCount == 133)
+        #expect(execution.scripts.byteCount <= ScriptCache.bytesMax && execution.scripts.evaluatedCount == 133)
         machine.run(["script", "flush"])
         #expect(execution.scripts.byteCount == 0 && execution.scripts.loadedByteCount == 0)
     }

@@ -55,7 +55,7 @@ final class ClientsMachine {
 
     /// Goes on with the state as another node would load it.
     func reload() throws {
-        let record = try #require(machine.beginRecord())
+        let record = try #require(machine.openView())
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}
         let loaded = try StateLoaderTests.load(bytes.view.array).get()

@@ -10,7 +10,7 @@ import Testing
         let bench = try Bench()
         bench.transport.beforeProposing()
         #expect(bench.context.effects.dial == [NodeID(1)])
-        #expect(bench.transport.activeDeadline == bench.context.now.instant + bench.context.options.forlornAfter)
+        #expect(bench.transport.activeDeadline == bench.context.now.instant + bench.context.options.reverseDialTimeout)
         bench.pass(milliseconds: 5_000)
         bench.transport.beforeProposing()
         #expect(bench.context.effects.dial == [NodeID(1), NodeID(3)])

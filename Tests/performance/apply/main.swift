@@ -170,12 +170,12 @@ final class Applier {
         }
     }
 
-    private var held: StateRecord?
+    private var held: StateView?
 
     /// Begins a record that is not encoded.
     func hold() -> Int {
-        held = machine.beginRecord()
-        return machine.openRecords
+        held = machine.openView()
+        return machine.openViews
     }
 
     /// Ends it.
@@ -191,7 +191,7 @@ final class Applier {
         let output = ByteBuffer(capacity: 1 << 20)
         let digest = machine.digest()
         var start = nanoseconds()
-        guard let record = machine.beginRecord() else { return "no record" }
+        guard let record = machine.openView() else { return "no record" }
         let toBegin = nanoseconds() - start
         var (toEncode, longestSlice): (UInt64, UInt64) = (0, 0)
         // As a writer would take it: in a buffer of its own, which is handed on.

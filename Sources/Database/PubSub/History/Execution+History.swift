@@ -79,7 +79,7 @@ extension Execution {
 
     /// Stores a newly published message; returns its stored size.
     private func setMessage(
-        _ form: KeptForm, _ channel: KeptChannel, offset: UInt64, previous: UInt64, _ message: ByteView
+        _ form: KeptForm, _ channel: ChannelHistory, offset: UInt64, previous: UInt64, _ message: ByteView
     ) -> Int {
         let record = systemKeys.emptyBuffer(for: .history)
         record.append(byte: form.rawValue)
@@ -91,13 +91,13 @@ extension Execution {
         record.append(channel.name)
         record.append(message)
         let sequence = changes + 1
-        setRecord(.history, sequenceKey(sequence), record.view)
+        setSystemKey(.history, sequenceKey(sequence), record.view)
         check(changes == sequence, "a record is one change")
         return record.count
     }
 
     /// Trims the oldest messages of a channel that exceeds its limits. The newest message stays.
-    private func makeRoom(in channel: KeptChannel) {
+    private func makeRoom(in channel: ChannelHistory) {
         for _ in 0..<HistoryLimits.removedPerMessage {
             if channel.messages.count <= 1 { return }
             if channel.messages.count <= historyLimits.messages && channel.byteCount <= historyLimits.bytes { return }
@@ -105,7 +105,7 @@ extension Execution {
         }
     }
 
-    private func removeFirst(of channel: KeptChannel) {
+    private func removeFirst(of channel: ChannelHistory) {
         guard let sequence = channel.messages.first, let record = record(.history, sequenceKey(sequence)) else {
             unreachable("a kept message has its record")
         }
@@ -119,13 +119,13 @@ extension Execution {
         for _ in 0..<HistoryLimits.removedPerMessage {
             guard let oldest = history.oldest() else { break }
             if oldest.time >= start && history.byteCount <= HistoryLimits.allBytesMax { break }
-            if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { layToRest(oldest.channel) }
+            if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
         forgetResting()
     }
 
     /// Replaces a channel's last message with a placeholder that keeps its offset.
-    private func layToRest(_ channel: KeptChannel) {
+    private func trimLastMessage(_ channel: ChannelHistory) {
         let sequence = channel.lastSequence
         let record = systemKeys.emptyBuffer(for: .history)
         guard let known = self.record(.history, sequenceKey(sequence)) else {
@@ -134,7 +134,7 @@ extension Execution {
         history.removeFirst(of: channel, bytes: known.count)
         record.append(known.slice(0, Execution.keptHeadBytes + channel.name.count))
         record.overwrite(at: 0, integer: KeptForm.resting.rawValue)
-        setRecord(.history, sequenceKey(sequence), record.view)
+        setSystemKey(.history, sequenceKey(sequence), record.view)
         history.rest(channel)
     }
 
@@ -152,7 +152,7 @@ extension Execution {
     private func noteForgotten() {
         let value = ByteBuffer(capacity: 16)
         value.append(integer: history.forgottenThrough)
-        setRecord(.history, sequenceKey(0), value.view)
+        setSystemKey(.history, sequenceKey(0), value.view)
     }
 
     /// Changes the history limits.

@@ -140,5 +140,5 @@ extension StateMachine {
     }
 
     /// Whether any client of a node has a subscription.
-    package func hasListeners(_ node: NodeID) -> Bool { execution.subscriptions.hasAny(of: node) }
+    package func hasSubscribers(_ node: NodeID) -> Bool { execution.subscriptions.hasAny(of: node) }
 }

@@ -2,7 +2,7 @@ import Base
 
 /// The system keys of the message history (`Execution.keep`).
 struct HistoryRecords: SystemTable {
-    static let kind = SystemRecordKind.history
+    static let kind = SystemKeyKind.history
 
     private typealias Place = (sequence: UInt64, offset: UInt64, rests: Bool)
     private var channels: [[UInt8]: [Place]] = [:]
@@ -55,7 +55,7 @@ struct HistoryRecords: SystemTable {
 
 /// The system keys that hold the names of subscribers that can resume.
 struct ListenerNameRecords: SystemTable {
-    static let kind = SystemRecordKind.listenerName
+    static let kind = SystemKeyKind.listenerName
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         key.count == ClientReference.byteCount && !value.isEmpty && value.count <= HistoryLimits.nameBytesMax
@@ -66,7 +66,7 @@ struct ListenerNameRecords: SystemTable {
 
 /// The system keys that hold the positions of departed subscribers.
 struct DepartureRecords: SystemTable {
-    static let kind = SystemRecordKind.departure
+    static let kind = SystemKeyKind.departure
     static let deadlines = SystemTables.Deadlines.all
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
@@ -84,7 +84,7 @@ struct DepartureRecords: SystemTable {
 
 /// The system keys that hold the delivery progress of nodes with named subscribers, keyed by node id.
 struct ListeningRunRecords: SystemTable {
-    static let kind = SystemRecordKind.listeningRun
+    static let kind = SystemKeyKind.listeningRun
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         state.isNode(key) && value.count == 24 && value.integer(at: 16, as: Int64.self) >= 0

@@ -1,12 +1,12 @@
 import Base
 
 /// A channel in the history: its retained messages, or at least its last offset.
-final class KeptChannel {
+final class ChannelHistory {
     let kind: TopicKind
     let name: [UInt8]
     let hash: UInt64
     /// The next channel with the same hash.
-    var next: KeptChannel?
+    var next: ChannelHistory?
     /// The sequence numbers of its messages, oldest first. If empty, the channel is *resting*: only its last offset is stored.
     var messages = RingBuffer<UInt64>()
     /// The stored size of its messages.
@@ -31,16 +31,16 @@ struct MessageHistory {
     struct Place {
         var sequence: UInt64
         var time: Int64
-        var channel: KeptChannel
+        var channel: ChannelHistory
     }
 
     private let seed: UInt64
-    private var channels: [UInt64: KeptChannel] = [:]
+    private var channels: [UInt64: ChannelHistory] = [:]
     /// All messages in publication order. May include trimmed messages.
     private var order = RingBuffer<Place>()
     /// Resting channels, ordered by their last message. May include channels that are active again. All are older than the
     /// messages in `order`.
-    private var resting = RingBuffer<(sequence: UInt64, channel: KeptChannel)>()
+    private var resting = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
     private(set) var messageCount = 0
     private(set) var restingCount = 0
     /// The total size of the resting channels' names.
@@ -56,9 +56,9 @@ struct MessageHistory {
 
     private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
 
-    func find(_ kind: TopicKind, _ name: ByteView) -> KeptChannel? { find(kind, name, hash(kind, name)) }
+    func find(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory? { find(kind, name, hash(kind, name)) }
 
-    private func find(_ kind: TopicKind, _ name: ByteView, _ hash: UInt64) -> KeptChannel? {
+    private func find(_ kind: TopicKind, _ name: ByteView, _ hash: UInt64) -> ChannelHistory? {
         var channel = channels[hash]
         while let found = channel {
             if found.kind == kind && found.name.withView({ $0.equals(name) }) { return found }
@@ -68,20 +68,20 @@ struct MessageHistory {
     }
 
     /// Finds or creates a channel. A new channel has no offset yet.
-    mutating func channel(_ kind: TopicKind, _ name: ByteView) -> KeptChannel {
+    mutating func channel(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory {
         let hash = hash(kind, name)
         if let known = find(kind, name, hash) { return known }
-        let made = KeptChannel(kind, name.array, hash: hash)
+        let made = ChannelHistory(kind, name.array, hash: hash)
         made.next = channels[hash]
         channels[hash] = made
         return made
     }
 
     /// The non-shard channels that match a pattern, sorted by name.
-    func channels(matching pattern: ByteView) -> [KeptChannel] {
-        var found: [KeptChannel] = []
+    func channels(matching pattern: ByteView) -> [ChannelHistory] {
+        var found: [ChannelHistory] = []
         for first in channels.values {
-            var next: KeptChannel? = first
+            var next: ChannelHistory? = first
             while let channel = next {
                 if channel.kind == .channel && channel.name.withView({ globMatch(pattern, $0) }) { found.append(channel) }
                 next = channel.next
@@ -107,7 +107,7 @@ struct MessageHistory {
     }
 
     /// Notes that a channel's oldest message was trimmed.
-    mutating func removeFirst(of channel: KeptChannel, bytes: Int) {
+    mutating func removeFirst(of channel: ChannelHistory, bytes: Int) {
         check(channel.messages.popFirst() != nil, "only a message that is kept goes")
         channel.byteCount -= bytes
         messageCount -= 1
@@ -116,25 +116,25 @@ struct MessageHistory {
     }
 
     /// Notes that a channel has no messages left, only its last offset.
-    mutating func rest(_ channel: KeptChannel) {
+    mutating func rest(_ channel: ChannelHistory) {
         check(channel.rests, "a channel that rests has no messages")
         resting.append((channel.lastSequence, channel))
         restingCount += 1
         restingBytes += channel.name.count
         if resting.count > 2 * restingCount + 1024 {
-            var left = RingBuffer<(sequence: UInt64, channel: KeptChannel)>()
+            var left = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
             while let place = resting.popFirst() { if isResting(place) { left.append(place) } }
             resting = left
         }
     }
 
-    private mutating func noLongerRests(_ channel: KeptChannel) {
+    private mutating func noLongerRests(_ channel: ChannelHistory) {
         restingCount -= 1
         restingBytes -= channel.name.count
         check(restingCount >= 0 && restingBytes >= 0, "a channel that rests was counted")
     }
 
-    private func isResting(_ place: (sequence: UInt64, channel: KeptChannel)) -> Bool {
+    private func isResting(_ place: (sequence: UInt64, channel: ChannelHistory)) -> Bool {
         place.channel.rests && place.channel.lastSequence == place.sequence
     }
 
@@ -153,7 +153,7 @@ struct MessageHistory {
     }
 
     /// Forgets the resting channel with the oldest last message.
-    mutating func forgetOldestResting() -> KeptChannel? {
+    mutating func forgetOldestResting() -> ChannelHistory? {
         while let place = resting.popFirst() {
             if !isResting(place) { continue }
             noLongerRests(place.channel)
@@ -164,7 +164,7 @@ struct MessageHistory {
         return nil
     }
 
-    private mutating func remove(_ channel: KeptChannel) {
+    private mutating func remove(_ channel: ChannelHistory) {
         guard let first = channels[channel.hash] else { unreachable("a kept channel is found by its hash") }
         if first === channel {
             channels[channel.hash] = channel.next

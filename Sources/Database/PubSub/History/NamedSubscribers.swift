@@ -15,7 +15,7 @@ import Base
 /// subscribed.
 final class NamedSubscribers {
     // The indexes of the system keys `listenerName`, `subscription`, `listeningRun` and `departure`.
-    private var names: ListenerNames = ListenerNames()
+    private var names: SubscriberNames = SubscriberNames()
     private var index: NamedSubscriptions = NamedSubscriptions()
     private(set) var progress: [NodeID: ListeningRun] = [:]
     private(set) var departureCount: Int = 0
@@ -30,7 +30,7 @@ final class NamedSubscribers {
             return forgetName(client, execution)
         }
         indexName(name.array, of: client, execution)
-        execution.setRecord(.listenerName, execution.systemKeys.client(client), name)
+        execution.setSystemKey(.listenerName, execution.systemKeys.client(client), name)
         if progress[client.owner]?.incarnation != client.incarnation {
             setProgress(client.owner, ListeningRun(incarnation: client.incarnation, sequence: execution.changes), execution)
         }
@@ -143,7 +143,7 @@ final class NamedSubscribers {
         value.append(integer: run.incarnation.rawValue)
         value.append(integer: run.sequence)
         value.append(integer: run.unheardSince)
-        execution.setRecord(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)), value.view)
+        execution.setSystemKey(.listeningRun, execution.sequenceKey(UInt64(owner.rawValue)), value.view)
     }
 
     private func isUnreachable(_ owner: NodeID, _ run: ListeningRun, _ execution: Execution) -> Bool {
@@ -225,7 +225,7 @@ final class NamedSubscribers {
         let value = ByteBuffer(capacity: 16)
         value.append(integer: last)
         let seconds = max(HistoryLimits.departureSeconds, execution.historyLimits.seconds)
-        execution.setRecord(
+        execution.setSystemKey(
             .departure, execution.systemKeys.departure(kind, topic, name), value.view,
             deadline: execution.nowMilliseconds + Int64(seconds) * 1000)
     }
@@ -259,7 +259,7 @@ final class NamedSubscribers {
         value.append(integer: sequence)
         if sequence < execution.changes { value.append(integer: execution.changes) }
         unindex(kind, topic, client, execution)
-        execution.setRecord(.subscription, execution.systemKeys.subscription(kind, topic, client), value.view)
+        execution.setSystemKey(.subscription, execution.systemKeys.subscription(kind, topic, client), value.view)
         if let added = member(kind, topic, client, execution) { index.insert(added) }
     }
 
@@ -268,7 +268,7 @@ final class NamedSubscribers {
     // MARK: rebuilding the indexes of a loaded state
 
     func loadNames(_ execution: Execution) {
-        names = ListenerNames()
+        names = SubscriberNames()
         index = NamedSubscriptions()
         execution.forEachRecord(.listenerName) { key, name, _ in
             var reader = ByteReader(key)

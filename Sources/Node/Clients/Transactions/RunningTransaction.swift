@@ -72,7 +72,7 @@ final class RunningTransaction: TransactionHost {
         return connection.writer
     }
 
-    func carriedOut(_ command: Command, _ words: Arguments) {
+    func didExecute(_ command: Command, _ words: Arguments) {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
         connection.database = replica.machine.execution.database

@@ -273,7 +273,7 @@ final class Transactions: NodeComponent {
         }
         if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
         if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
-        let isLarge: Bool = transaction.bytes.count > context.options.limits.wholeBytesMax
+        let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
         if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
         // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
         recorder.noteTakenWithoutShowing(command, from: connection)

@@ -28,7 +28,7 @@ final class SelfCheck {
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
     private let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
-    private let scriptStretch: Int
+    private let scriptQuota: Int
 
     /// Bytes read at a time.
     static let bytesAtOnce = 1 << 20
@@ -39,8 +39,8 @@ final class SelfCheck {
         target = machine.appliedIndex
         expected = machine.digest()
         self.machine = file == nil ? StateMachine(seed: machine.seed, table: options.commands, version: .first) : nil
-        scriptStretch = options.scriptStretch
-        self.machine?.awaitOrders(afterEach: scriptStretch)
+        scriptQuota = options.scriptQuota
+        self.machine?.awaitOrders(afterEach: scriptQuota)
         if let file {
             readBack = FileReadBack(file.name, byteCount: file.byteCount, keeps: true, options: options)
         }
@@ -51,7 +51,7 @@ final class SelfCheck {
 
     /// Begins with the state of the file.
     func begin(_ machine: StateMachine) {
-        machine.awaitOrders(afterEach: scriptStretch)
+        machine.awaitOrders(afterEach: scriptQuota)
         self.machine = machine
         readBack = nil
     }

@@ -116,7 +116,7 @@ final class StateFileSaver: NodeComponent {
 
     private func begin() {
         let (raft, machine) = (replica.raft, replica.machine)
-        guard let record = machine.beginRecord() else {
+        guard let record = machine.openView() else {
             // Snapshots hold all the views that there may be.
             store.retryAt = context.now.instant + .milliseconds(100)
             store.isWanted = true

@@ -55,7 +55,7 @@ extension StateFile {
 
 /// A state file that this node writes of its own state.
 final class StateFileJob {
-    let record: StateRecord
+    let record: StateView
     var writer: StateFileWriter
     /// Operations on their way.
     var underWay: [UInt64] = []
@@ -70,7 +70,7 @@ final class StateFileJob {
     let changes: UInt64
     let began: Instant
 
-    init(_ record: StateRecord, _ writer: StateFileWriter, logMark: Int, changes: UInt64, began: Instant) {
+    init(_ record: StateView, _ writer: StateFileWriter, logMark: Int, changes: UInt64, began: Instant) {
         self.record = record
         self.writer = writer
         self.logMark = logMark

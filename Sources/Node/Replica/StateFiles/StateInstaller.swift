@@ -48,7 +48,7 @@ final class StateInstaller: NodeComponent {
         machine.loadLibraries()
         scripts.meterScripts(of: machine)
         // Recovery has set this already if it stopped inside a script.
-        if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptStretch) }
+        if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptQuota) }
         absentNodes.trackRemovedNodes()
         machine.execution.deliveries.audience = (context.id, context.incarnation)
     }
@@ -120,7 +120,7 @@ final class StateInstaller: NodeComponent {
         }
         let machine: StateMachine = replica.machine
         // A snapshot part that is being written would keep the keys alive anyway.
-        if machine.openRecords > 0 { return false }
+        if machine.openViews > 0 { return false }
         replica.resync?.freeKeys(of: machine)
         machine.freeDropped()
         if machine.hasDropped { context.isTurnWanted = true }

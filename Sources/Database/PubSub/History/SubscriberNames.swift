@@ -1,7 +1,7 @@
 import Base
 
 /// The names of subscribers: the in-memory index of the system keys of kind `listenerName`.
-struct ListenerNames {
+struct SubscriberNames {
     private var names: [ClientReference: [UInt8]] = [:]
     /// For each name in use, a number that stands for it on this node, and how many clients have it.
     private var uses: [[UInt8]: (number: UInt64, count: Int)] = [:]

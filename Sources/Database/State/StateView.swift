@@ -2,16 +2,16 @@ import Base
 
 /// A point-in-time view of the state, from which a state file or a node's part of a distributed snapshot is written.
 ///
-/// Opening a view takes constant time (`StateMachine.beginRecord`): it notes the change counter, and every key stores the counter
+/// Opening a view takes constant time (`StateMachine.openView`): it notes the change counter, and every key stores the counter
 /// value of its last change as its version. `encode` scans the databases incrementally in hash order and skips keys with newer
 /// versions. The scan position is a hash value, so splits and merges of subtables between steps don't affect it.
 ///
-/// Before a command changes an older key that the scan has not reached, it gives the old value to the view (`OpenRecords`). So
+/// Before a command changes an older key that the scan has not reached, it gives the old value to the view (`OpenViews`). So
 /// every key is encoded once, as it was when the view opened, without a second thread, a pause or a bulk copy. See
 /// docs/decisions/0005-record-by-versions.md.
 ///
 /// The view closes when `encode` completes, on `cancel`, or when its last reference is released.
-package final class StateRecord {
+package final class StateView {
     /// Where a database's keys are: in its keyspace or, after a flush, in the dropped table.
     struct Source {
         let keyspace: Keyspace
@@ -40,8 +40,8 @@ package final class StateRecord {
     let version: UInt64
     let seed: UInt64
     private let head: Digest
-    private let records: OpenRecords
-    private let graveyard: Graveyard
+    private let records: OpenViews
+    private let lazyFreeQueue: LazyFreeQueue
 
     /// The databases by number.
     var sources: [Source]
@@ -77,7 +77,7 @@ package final class StateRecord {
     /// The addresses of keys that were preserved without a version change. A later key at the same address has a newer version.
     var taken = Set<UInt>()
     /// The partly applied large commands, and how many bytes of the first one are encoded.
-    private var partials: RingBuffer<PieceTable.Partial>
+    private var partials: RingBuffer<FragmentTable.Partial>
     private var partialBytesDone = 0
     /// The database of the last encoded key.
     var selected = -1
@@ -88,7 +88,7 @@ package final class StateRecord {
         let execution = machine.execution
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         (version, seed) = (execution.changes, machine.seed)
-        (records, graveyard) = (execution.records, execution.graveyard)
+        (records, lazyFreeQueue) = (execution.records, execution.lazyFreeQueue)
         head = machine.headDigest
         partials = RingBuffer()
         for partial in machine.pieces.partials { partials.append(partial) }
@@ -97,7 +97,7 @@ package final class StateRecord {
         for (number, keyspace) in execution.keyspaces.enumerated() { numberOf[keyspace.identity] = number }
         self.numberOf = numberOf
         keysTotal = sources.reduce(0) { $0 + $1.keys }
-        StateRecord.append(headOf: machine, to: draining)
+        StateView.append(headOf: machine, to: draining)
         records.add(self)
     }
 
@@ -133,7 +133,7 @@ package final class StateRecord {
             }
             visits = 0
             appendBlock(to: output, bytes: min(left, StateFormat.blockBytes))
-            left -= max(output.count - before, visits * StateRecord.visitBytes)
+            left -= max(output.count - before, visits * StateView.visitBytes)
         }
         return isComplete
     }
@@ -141,7 +141,7 @@ package final class StateRecord {
     private func appendBlock(to output: ByteBuffer, bytes: Int) {
         let start = output.count
         output.append(integer: UInt32(0))
-        fill(output, limit: output.count + bytes, visitsMax: bytes / StateRecord.visitBytes + 1)
+        fill(output, limit: output.count + bytes, visitsMax: bytes / StateView.visitBytes + 1)
         let count = output.count - start - StateFormat.blockHeaderBytes
         if count == 0 { return output.truncate(to: start) }
         check(count <= StateFormat.blockBytesMax, "a block is not longer than who loads it allows")
@@ -191,12 +191,12 @@ package final class StateRecord {
         value.digest.append(value.encoder.digest)
         sources[value.database].digest.add(value.digest)
         valueBytes -= value.bytes
-        value.bury(in: graveyard)
+        value.bury(in: lazyFreeQueue)
         _ = queue.popFirst()
     }
 
     /// Appends bytes of a partial command. Fragments applied later only append to its buffer, so the view's bytes are stable.
-    private func encode(_ partial: PieceTable.Partial, _ output: ByteBuffer, _ limit: Int) {
+    private func encode(_ partial: FragmentTable.Partial, _ output: ByteBuffer, _ limit: Int) {
         let count = min(partial.count - partialBytesDone, max(1, limit - output.count))
         meets("piecesRecorded")
         output.append(byte: StateFormat.pieceItem)
@@ -232,7 +232,7 @@ package final class StateRecord {
         if !isOpen { return }
         isOpen = false
         records.remove(self)
-        while let value = queue.popFirst() { value.bury(in: graveyard) }
+        while let value = queue.popFirst() { value.bury(in: lazyFreeQueue) }
         sources = []
         partials = RingBuffer()
         filled = RingBuffer()
@@ -300,7 +300,7 @@ package final class StateRecord {
     func take(_ before: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
         let database = numberOf[keyspace.identity]
         let bytes = before.memoryBytes
-        if bytes > StateRecord.smallCollectionBytes {
+        if bytes > StateView.smallCollectionBytes {
             valueBytes += bytes
             return add(.collection(before.copy()), of: entry, database, bytes: bytes)
         }
@@ -329,13 +329,13 @@ package final class StateRecord {
         if entry.version > version || !isOld(entry) { return }
         if !entry.isString {
             let value = entry.collection
-            if value.memoryBytes > StateRecord.smallCollectionBytes {
+            if value.memoryBytes > StateView.smallCollectionBytes {
                 return add(.collection(value.copy()), of: entry, database, bytes: 0)
             }
             select(database, &selected, output)
             return appendCollection(entry, value, database, output)
         }
-        if StateRecord.isLong(entry) { return add(.reading(entry), of: entry, database, bytes: 0) }
+        if StateView.isLong(entry) { return add(.reading(entry), of: entry, database, bytes: 0) }
         select(database, &selected, output)
         appendString(entry, database, output)
     }
@@ -367,10 +367,10 @@ package final class StateRecord {
     }
 
     private func selectPending(_ database: Int) {
-        if pending.count > StateRecord.pendingBytesMax {
+        if pending.count > StateView.pendingBytesMax {
             filledBytes += pending.count
             filled.append(pending)
-            pending = ByteBuffer(capacity: 2 * StateRecord.pendingBytesMax)
+            pending = ByteBuffer(capacity: 2 * StateView.pendingBytesMax)
             pendingDatabase = -1
         }
         select(database, &pendingDatabase, pending)

@@ -4,14 +4,14 @@ import DistributedSnapshot
 import Storage
 
 /// What the page shows (`WebPage`), as JSON: all members as this node knows them, and the snapshots that it knows of.
-struct ClusterPicture {
+struct DashboardData {
     private let node: NodeView
 
     init(_ node: NodeView) { self.node = node }
 
     var text: String {
         let raft = node.replica.raft
-        return ClusterPicture.object([
+        return DashboardData.object([
             ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
             ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.machine.clusterVersion.rawValue))),
             ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
@@ -50,22 +50,22 @@ struct ClusterPicture {
             fields += [
                 ("lag", .number(Int64(clamping: committed - min(committed, vitals.appliedIndex)))),
                 ("commands", .number(Int64(clamping: vitals.commandsPerSecond))),
-                ("usual", .number(Int64(clamping: vitals.usualMicroseconds))),
-                ("slow", .number(Int64(clamping: vitals.slowMicroseconds))),
+                ("usual", .number(Int64(clamping: vitals.medianMicroseconds))),
+                ("slow", .number(Int64(clamping: vitals.p99Microseconds))),
                 ("clients", .number(Int64(clamping: vitals.clients))),
                 ("keys", .number(Int64(clamping: vitals.keys))), ("data", .number(Int64(clamping: vitals.dataBytes))),
                 ("resident", .number(Int64(clamping: vitals.residentBytes))), ("log", .number(Int64(clamping: vitals.logBytes))),
                 ("uptime", .number(Int64(clamping: vitals.uptimeSeconds))),
             ]
         }
-        return ClusterPicture.object(fields)
+        return DashboardData.object(fields)
     }
 
     private func snapshot(_ item: SnapshotArchive.Item) -> String {
-        ClusterPicture.object(
+        DashboardData.object(
             [
                 ("id", .text("\(item.id)")), ("at", .number(Int64(clamping: item.id.milliseconds))),
-                ("state", .text(item.outcome.map { "\($0)" } ?? (item.isOfEarlierRun ? "stored" : "open"))),
+                ("state", .text(item.outcome.map { "\($0)" } ?? (item.isFromEarlierIncarnation ? "stored" : "open"))),
                 ("bytes", .number(Int64(item.partBytes ?? 0))), ("initiator", .number(Int64(item.id.initiator.rawValue))),
             ] + cut(of: item))
     }
@@ -84,10 +84,10 @@ struct ClusterPicture {
             channels = summary.incoming.map { ($0.from.node, node.id, $0.inFlight) }
         }
         let lanes = nodes.ordered { $0.id < $1.id }.map {
-            ClusterPicture.object([("id", .number(Int64($0.id.rawValue))), ("problem", .text($0.problem))])
+            DashboardData.object([("id", .number(Int64($0.id.rawValue))), ("problem", .text($0.problem))])
         }
         let flights = channels.filter { $0.frames > 0 }.map {
-            ClusterPicture.object([
+            DashboardData.object([
                 ("from", .number(Int64($0.from.rawValue))), ("to", .number(Int64($0.to.rawValue))),
                 ("frames", .number(Int64(clamping: $0.frames))),
             ])

@@ -1,12 +1,12 @@
 import Base
 
-/// The open point-in-time views (`StateRecord`) of a state, and the copy-on-write that keeps them consistent.
+/// The open point-in-time views (`StateView`) of a state, and the copy-on-write that keeps them consistent.
 ///
 /// A keyspace calls `preserve` before it changes a key, and `announce` when a command opens a collection that it may change in
 /// place. Any view that still needs the old value then gets it. At `announce` it is not yet known whether the collection will
 /// change. So a copy is kept, which costs one reference count on the root page, and dropped at the end of the command if nothing
 /// changed.
-final class OpenRecords {
+final class OpenViews {
     /// The maximum number of views open at once.
     static let recordsMax = 8
 
@@ -19,7 +19,7 @@ final class OpenRecords {
     }
 
     /// Not retained: a view removes itself from this list when it closes.
-    private var list: [Unmanaged<StateRecord>] = []
+    private var list: [Unmanaged<StateView>] = []
     private var announced: [Announced] = []
     /// The size of flushed tables that views still have to scan.
     fileprivate(set) var droppedBytes = 0
@@ -30,15 +30,15 @@ final class OpenRecords {
     /// Memory that is held only because views are open.
     var heldBytes: Int { list.reduce(droppedBytes) { $0 + $1._withUnsafeGuaranteedRef { $0.pendingBytes } } }
 
-    func add(_ record: StateRecord) {
+    func add(_ record: StateView) {
         check(
-            list.count < OpenRecords.recordsMax && announced.isEmpty,
+            list.count < OpenViews.recordsMax && announced.isEmpty,
             "a bounded number of records is open, begun between commands")
         list.append(Unmanaged.passUnretained(record))
         for keyspace in record.keyspaces { keyspace.recordedVersion = max(keyspace.recordedVersion, record.version) }
     }
 
-    func remove(_ record: StateRecord) {
+    func remove(_ record: StateView) {
         check(announced.isEmpty, "a record ends between commands")
         let count = list.count
         list.removeAll { $0.toOpaque() == Unmanaged.passUnretained(record).toOpaque() }
@@ -74,7 +74,7 @@ final class OpenRecords {
             }
             return false
         }
-        let isLong = StateRecord.isLong(entry)
+        let isLong = StateView.isLong(entry)
         let hash = keyspace.hashOf(entry.key)
         var pinned: PinnedString?
         for record in list {
@@ -93,7 +93,7 @@ final class OpenRecords {
 
     /// Whether `preserve` would take over the allocation of a string.
     func wouldHold(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
-        if !StateRecord.isLong(entry) { return false }
+        if !StateView.isLong(entry) { return false }
         return isNeeded(entry, of: keyspace) || list.contains { $0._withUnsafeGuaranteedRef { $0.isReading(entry) } }
     }
 
@@ -161,20 +161,20 @@ final class DroppedTable {
     let directory: UnsafeMutablePointer<UInt64>
     let depth: Int
     let bytes: Int
-    private let graveyard: Graveyard
+    private let lazyFreeQueue: LazyFreeQueue
     /// Accounts for the table's memory until then.
-    var owner: OpenRecords?
+    var owner: OpenViews?
 
-    init(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int, graveyard: Graveyard) {
+    init(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int, lazyFreeQueue: LazyFreeQueue) {
         self.directory = directory
         self.depth = depth
         self.bytes = bytes
-        self.graveyard = graveyard
+        self.lazyFreeQueue = lazyFreeQueue
     }
 
     deinit {
         owner?.droppedBytes -= bytes
-        graveyard.bury(directory: directory, depth: depth, bytes: bytes)
+        lazyFreeQueue.bury(directory: directory, depth: depth, bytes: bytes)
     }
 }
 

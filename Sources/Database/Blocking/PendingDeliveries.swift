@@ -19,7 +19,7 @@ extension Execution {
         record.append(byte: UInt8(commands))
         write(record)
         let sequence = changes + 1
-        setRecord(.handover, sequenceKey(sequence), record.view)
+        setSystemKey(.handover, sequenceKey(sequence), record.view)
         handovers.add(sequence, of: item.client)
         blocking.handover = sequence
     }
@@ -136,14 +136,14 @@ extension Execution {
             }
             let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
             copy.append(record)
-            if change(reader.offset, copy) { setRecord(.handover, sequenceKey(sequence), copy.view) }
+            if change(reader.offset, copy) { setSystemKey(.handover, sequenceKey(sequence), copy.view) }
         }
     }
 
     /// Undoes pending deliveries. Pass the newest first, which restores the original order of elements.
     ///
     /// - Parameter entry: only pops by entries after this index are undone.
-    func takeBack(_ pending: [Handovers.Pending], behind entry: LogIndex = .zero) {
+    func takeBack(_ pending: [PendingDeliveries.Pending], behind entry: LogIndex = .zero) {
         if pending.isEmpty { return }
         let (outerItem, outerDatabase) = (item, database)
         for (sequence, client) in pending { takeBack(sequence, of: client, behind: entry) }
@@ -182,7 +182,7 @@ extension Execution {
 }
 
 /// The in-memory index of pending deliveries.
-final class Handovers {
+final class PendingDeliveries {
     typealias Pending = (sequence: UInt64, client: ClientReference)
 
     private struct Place: Comparable {

@@ -3,7 +3,7 @@ import RESP
 
 /// Partly applied large commands. They are replicated state. Each node has at most one, because it numbers the fragments of a
 /// command consecutively.
-struct PieceTable {
+struct FragmentTable {
     /// The fragments of one command that have been applied so far.
     struct Partial {
         let owner: NodeID

@@ -6,7 +6,7 @@ import Storage
 
 /// Rebuilds a group from its newest state file and its log, record by record: entries known to be committed are applied at
 /// once, the rest waits for a leader to say. Memory is bounded by the log cache and by what was never known to be committed.
-struct GroupRecovery: RecoveryVisitor {
+struct ReplicaRecovery: RecoveryVisitor {
     let machine: StateMachine
     var applyMarker: ApplyMarker?
     private(set) var incarnation = Incarnation(0)
@@ -24,10 +24,10 @@ struct GroupRecovery: RecoveryVisitor {
 
     /// Starts with the state of a state file, or with an empty database.
     ///
-    /// - Parameter scriptStretch: as `NodeOptions` has it.
-    init(machine: StateMachine, scriptStretch: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
+    /// - Parameter scriptQuota: as `NodeOptions` has it.
+    init(machine: StateMachine, scriptQuota: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
         self.machine = machine
-        self.machine.awaitOrders(afterEach: scriptStretch)
+        self.machine.awaitOrders(afterEach: scriptQuota)
         stateIndex = self.machine.appliedIndex
         stateTerm = self.machine.appliedTerm
         state.appliedIndex = stateIndex

@@ -1,7 +1,7 @@
 import Base
 
 /// The lazy-free queue. Flushed databases and large deleted collections are freed in bounded steps, so that no log entry stalls.
-package final class Graveyard {
+package final class LazyFreeQueue {
     /// A flushed database's table.
     private struct Table {
         var directory: UnsafeMutablePointer<UInt64>
@@ -40,7 +40,7 @@ package final class Graveyard {
 
     /// Takes over a collection that was just removed.
     package func bury(_ collection: CollectionValue) {
-        if collection.elementsToFree < Graveyard.collectionCountMin { return }
+        if collection.elementsToFree < LazyFreeQueue.collectionCountMin { return }
         collections.append(collection)
     }
 
@@ -69,7 +69,7 @@ package final class Graveyard {
         for index in 0..<Subtable.slots {
             guard let entry = subtable.entry(at: index) else { continue }
             bury(collectionOf: entry)
-            Graveyard.free(entry)
+            LazyFreeQueue.free(entry)
         }
         subtable.pointer.deallocate()
         return count

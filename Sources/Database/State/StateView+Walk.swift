@@ -1,7 +1,7 @@
 import Base
 
 // The scan through the databases.
-extension StateRecord {
+extension StateView {
     /// Continues the scan until `output` has `limit` bytes, `visitsMax` entries were visited, or a value was queued. Returns
     /// false when the scan is complete.
     func walk(_ output: ByteBuffer, limit: Int, visitsMax: Int) -> Bool {
@@ -55,21 +55,21 @@ extension StateRecord {
         bound = next
         isAtEnd = isOver || depth == 0
     }
-    /// How many entries are prefetched together, so that their cache misses overlap (as in `KeyWarmer`).
+    /// How many entries are prefetched together, so that their cache misses overlap (as in `KeyPrefetcher`).
     private static let window = 16
     /// How much of each entry is prefetched, one cache line at a time.
     private static let warmedBytes = 256
 
     /// Prefetches the entries of the next slots; returns the first slot after them.
     private func warm(_ subtable: Subtable, from slot: Int) -> Int {
-        let end = min(slot + StateRecord.window, Subtable.slots)
+        let end = min(slot + StateView.window, Subtable.slots)
         var sum: UInt64 = 0
         for index in slot..<end {
             if let entry = subtable.entry(at: index) { sum &+= UInt64(entry.pointer.load(as: UInt8.self)) }
         }
         for index in slot..<end {
             guard let entry = subtable.entry(at: index) else { continue }
-            let last = min(entry.byteCount, StateRecord.warmedBytes) - 1
+            let last = min(entry.byteCount, StateView.warmedBytes) - 1
             for offset in stride(from: 64, to: last, by: 64) {
                 sum &+= UInt64(entry.pointer.load(fromByteOffset: offset, as: UInt8.self))
             }

@@ -2,7 +2,7 @@ import Base
 
 /// A compact path from the root of a counted tree to a leaf. It is enough for changes that add or remove no page, which nearly
 /// all are. Building a full `TreePath` took longer than such a change.
-struct TreeWay {
+struct CompactTreePath {
     /// Which child on each level, from the root on, six bits for each.
     private var indexes: UInt64 = 0
     private(set) var depth = 0
@@ -22,16 +22,17 @@ struct TreeWay {
     }
 
     @inline(__always) subscript(level: Int) -> Int {
-        Int(indexes >> UInt64(TreeWay.indexBits * level) & (1 << UInt64(TreeWay.indexBits) - 1))
+        Int(indexes >> UInt64(CompactTreePath.indexBits * level) & (1 << UInt64(CompactTreePath.indexBits) - 1))
     }
 
     /// Extends the path to child `index` of its last node.
     @inline(__always)
     mutating func descend(_ index: Int) {
-        check(depth < TreePath.depthMax && index < 1 << TreeWay.indexBits, "a tree is not deeper than its limit, nor wider")
+        check(
+            depth < TreePath.depthMax && index < 1 << CompactTreePath.indexBits, "a tree is not deeper than its limit, nor wider")
         let node = CountedNode(page: leaf)
         if depth > 0 && node.count < CountedNode.childrenMin { isThin = true }
-        indexes |= UInt64(index) << UInt64(TreeWay.indexBits * depth)
+        indexes |= UInt64(index) << UInt64(CompactTreePath.indexBits * depth)
         depth += 1
         leaf = node.child(index)
         if !leaf.isUnique { isShared = true }
