@@ -4,15 +4,16 @@ import Database
 import DistributedSnapshot
 import Node
 
-/// Checks a cut: what must hold of every consistent picture of a cluster (docs/design.md, 7.9), from the manifest and the parts alone.
+/// Checks the invariants that every consistent cut of a cluster satisfies (docs/design.md, 7.9), using only the manifest and the
+/// parts.
 package struct CutVerification {
-    /// One invariant, and what was looked at.
+    /// The result of checking one invariant.
     package struct Check: Equatable, Sendable {
         package let name: String
-        /// What was counted: "channels", "entries".
+        /// The unit of `count`, such as "frames" or "entries".
         package let items: String
         package internal(set) var count = 0
-        /// Empty when it holds.
+        /// Empty if the invariant holds.
         package internal(set) var problems: [String] = []
     }
 
@@ -24,8 +25,8 @@ package struct CutVerification {
     private let damaged: [String]
 
     /// - Parameters:
-    ///   - parts: those that are there and can be read, in order of their nodes.
-    ///   - damaged: what is wrong with the others.
+    ///   - parts: the readable parts, ordered by node.
+    ///   - damaged: the errors of the parts that can't be read.
     package init(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], damaged: [String] = []) {
         self.manifest = manifest
         self.parts = parts
@@ -100,7 +101,7 @@ package struct CutVerification {
         }
     }
 
-    /// Whoever leads, or leads by what is in flight from it.
+    /// A node counts as a leader if it leads, if another node follows it, or if an append or heartbeat from it is in flight.
     private func checkLeaders(_ check: inout Check) {
         var leaders: [(term: Term, node: NodeID, how: String)] = []
         func note(_ term: Term, _ node: NodeID, _ how: String) {
@@ -126,7 +127,7 @@ package struct CutVerification {
         }
     }
 
-    /// The Raft message in a frame; nil when it holds something else.
+    /// Decodes the Raft message in a frame; nil if the frame holds something else.
     package static func message(_ bytes: [UInt8], from: NodeID, to: NodeID) -> Message? {
         bytes.withView { view in
             var consumed = 0
@@ -145,7 +146,7 @@ package struct CutVerification {
         }
     }
 
-    /// Logs match up to the last entry that they share (paper, Figure 3): there all terms before it are equal, and the entries.
+    /// Log Matching (paper, Figure 3): two logs have the same terms and entries up to the last entry that they share.
     private func compare(_ one: LocalState, _ other: LocalState, _ check: inout Check) {
         let first = max(one.baseIndex, other.baseIndex).next
         var shared = min(one.lastIndex, other.lastIndex)
@@ -153,7 +154,7 @@ package struct CutVerification {
         if shared < first { return }
         let names = "nodes \(one.run.node) and \(other.run.node)"
         check.count += Int(shared.rawValue - first.rawValue) + 1
-        // Runs of equal terms that both logs hold: it is enough to look where a run begins.
+        // Terms change only at the start of a `TermRun`, so it is enough to compare those indexes.
         for run in one.termRuns + other.termRuns where run.first >= first && run.first <= shared {
             if one.logTerm(at: run.first) != other.logTerm(at: run.first) {
                 check.problems.append("\(names) share entry \(shared) and differ at entry \(run.first)")
@@ -178,7 +179,7 @@ package struct CutVerification {
         }
     }
 
-    /// Nodes whose parts are missing may have any log.
+    /// A voter whose part is missing is assumed to hold the entry.
     private func checkCommits(_ check: inout Check) {
         for part in parts {
             let state = part.state
@@ -189,7 +190,7 @@ package struct CutVerification {
             let holders = present.count {
                 $0.state.baseIndex >= state.commitIndex || $0.state.logTerm(at: state.commitIndex) == term
             }
-            // The entry may have been committed by the configuration before, which has a voter more or less.
+            // The entry may have been committed under the previous configuration, which differs by one voter.
             let isChanging = state.tail.contains { $0.kind == .configuration && $0.index > state.commitIndex }
             if holders + voters.count - present.count + (isChanging ? 1 : 0) <= voters.count / 2 {
                 check.problems.append(
@@ -201,7 +202,7 @@ package struct CutVerification {
 }
 
 extension LocalState {
-    /// The term of an entry of the log; nil outside of it.
+    /// The term of the entry at `index`; nil outside the log.
     package func logTerm(at index: LogIndex) -> Term? {
         if index == baseIndex { return baseTerm }
         guard index > baseIndex, index <= lastIndex else { return nil }

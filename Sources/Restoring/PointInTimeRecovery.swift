@@ -24,11 +24,11 @@ package struct PointInTimeRecovery {
         package let lastIndex: LogIndex
         /// Entries whose commands are not counted below, because they are compacted or can't be decoded.
         package var unlistedEntries: Int = 0
-        /// Clients' commands, without repeats.
+        /// The number of client commands, not counting duplicates.
         package var commandCount: Int = 0
-        /// The first of those.
+        /// The first `commandsMax` of those commands.
         package var commands: [(index: LogIndex, time: WallTime, command: LoggedCommand)] = []
-        /// The time of the last of those.
+        /// The time of the last of those commands.
         package var lastTime: WallTime?
 
         static let commandsMax: Int = 10
@@ -159,8 +159,8 @@ package struct PointInTimeRecovery {
         return leftOut
     }
 
-    /// Applies entries as they are read. Entries after the last one still deliver their orders to a long script, so that a script that
-    /// SCRIPT KILL ended also ends here.
+    /// Applies entries as they are read. Entries after the target still deliver their orders (`ScriptOrders`) to a long script,
+    /// so that a script that SCRIPT KILL ended also ends here.
     private final class Replay {
         private let machine: StateMachine
         private let last: LogIndex
@@ -209,7 +209,7 @@ package enum PointInTimeRecoveryError: Error, Equatable, Sendable {
     case duplicateNode(NodeID)
     case noQuorum(counted: [NodeID], voters: [NodeID], committed: LogIndex)
     case beyondLog(LogIndex, last: LogIndex)
-    /// The files do not reach back to the chosen point. The earliest state that they can rebuild, if there is one.
+    /// The files do not reach back to the chosen point. Carries the earliest state that they can rebuild, if there is one.
     case compacted(earliest: LogIndex?, time: WallTime?)
     case unreadable(NodeID, StorageError)
     case malformedEntry(LogIndex)

@@ -6,46 +6,47 @@ import Node
 import RESP
 import Storage
 
-/// A cut made into the state that a new cluster begins with (docs/design.md, 7.10). Rules and reasons:
+/// Turns a snapshot's cut into the initial state of a new cluster (docs/design.md, 7.10). For the rules and their reasons, see
 /// docs/internals/snapshot-restoring.md.
 ///
-/// The state is the one at the end of the most up-to-date log of a majority: that part's database, and the entries behind it. It holds all that
-/// was committed, whether or not any node knows so at that moment.
+/// It takes the part with the most up-to-date log among a majority, and applies the rest of that log to the part's database. The
+/// result contains every committed entry, even one that no node knew to be committed at the time of the cut.
 package struct Restoration {
-    /// How far a restored state is certain to reach.
+    /// Which writes the restored state is guaranteed to contain.
     package enum Reach: Equatable, Sendable {
-        /// Every member's part is there: all that was acknowledged before the cut is in the state.
+        /// Every member's part is present: the state has every write acknowledged before the cut.
         case everything
-        /// A majority is there: all that was acknowledged before the snapshot began is in it, and what the nodes that are there
-        /// acknowledged before the cut.
+        /// A majority of the parts is present: the state has every write acknowledged before the snapshot began, and every write
+        /// that the nodes of those parts acknowledged before the cut.
         case majority
-        /// Too few are there to know what the others committed: anything that the missing nodes acknowledged may be missing.
+        /// Only a minority of the parts is present: any write that a missing node acknowledged may be lost.
         case minority
     }
 
-    /// Whose part the state was made from.
+    /// The node whose part the state was built from.
     package let source: NodeID
-    /// The state is the one after this entry of the old cluster's log …
+    /// The last entry of the old cluster's log that the state includes.
     package let index: LogIndex
-    /// … which has this term. Zero, as the index is, when nothing was ever committed.
+    /// The term of that entry. Both are zero if nothing was ever committed.
     package let term: Term
-    /// The log's time there.
+    /// The log time at that entry.
     package let time: WallTime
-    /// Entries that were applied to the part's database.
+    /// The number of entries that were applied to the part's database.
     package let entriesApplied: Int
     package let reach: Reach
-    /// Members of the old cluster whose parts are not there.
+    /// Members of the old cluster whose parts are missing.
     package let missing: [NodeID]
-    /// The state, without the old cluster's runs. It is the one of the part that it was made from, and nothing may be asked of that any more.
+    /// The state, without the old cluster's sessions. This is the source part's own state machine, so that part must not be used
+    /// afterwards.
     package let machine: StateMachine
 
-    /// Restores the state that a cut holds.
+    /// Restores the state from a cut.
     ///
     /// - Parameters:
-    ///   - parts: those that are there, in any order. The database of one of them goes on as the restored state.
-    ///   - allowsMissing: also where parts are missing.
-    ///   - scriptQuota: what the options of the cluster's nodes had.
-    /// - Throws: when the parts are no cut, or not a whole one and that was not asked for.
+    ///   - parts: the available parts, in any order. The database of one of them is modified and becomes the restored state.
+    ///   - allowsMissing: whether to restore even if parts are missing.
+    ///   - scriptQuota: the `NodeOptions.scriptQuota` of the old cluster.
+    /// - Throws: if the parts do not form a consistent cut, or if some are missing and `allowsMissing` is false.
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], allowsMissing: Bool = false,
         scriptQuota: Int = NodeOptions.defaultScriptQuota
@@ -69,7 +70,7 @@ package struct Restoration {
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
     }
 
-    // MARK: whether it is a cut
+    // MARK: validating the cut
 
     private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) -> [NodeID] {
         let there = parts.map(\.part.run.node)
@@ -77,7 +78,7 @@ package struct Restoration {
         return (manifest.missing.map(\.node) + named).ordered()
     }
 
-    /// Refuses parts that do not belong together. Parts that are known to be missing are not named again.
+    /// Rejects parts that do not belong together. Parts that are known to be missing are not reported again.
     private static func verify(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(RestorationError) {
         for (position, part) in parts.enumerated() {
             let node = part.part.run.node
@@ -95,21 +96,22 @@ package struct Restoration {
         }
     }
 
-    // MARK: how far
+    // MARK: choosing the state
 
     private static func reach(_ parts: [SnapshotPartFile], _ missing: [NodeID]) -> Reach {
         if missing.isEmpty { return .everything }
-        // While members change, the parts may name two configurations. Whichever a missing leader went by, its quorum has a node in each of theirs.
+        // During a membership change the parts may name two configurations. Whichever one a missing leader used, its quorum
+        // overlaps a quorum of each.
         let there = parts.map(\.part.run.node)
         return parts.allSatisfy { $0.header.configuration.isQuorum { there.contains($0) } } ? .majority : .minority
     }
 
-    /// The part to begin with, and through which entry its log is applied.
+    /// Chooses the part to start from, and the last entry of its log to apply.
     ///
-    /// What was acknowledged is committed, but that need not be known to any part: the node that acknowledged it may be missing, or have begun
-    /// a new run since, which has to find out anew. Of a majority's logs the most up-to-date one has it (Leader Completeness; paper, section
-    /// 5.4.3), wherever in it. Of fewer logs none need have it, and the best one may hold what was replaced elsewhere: then nothing
-    /// but the highest commit index counts.
+    /// An acknowledged write is committed, but possibly no part knows that: the node that acknowledged it may be missing, or may
+    /// have restarted and not yet learned the commit index again. Among a majority, the most up-to-date log has the write
+    /// somewhere (Leader Completeness; paper, section 5.4.3), so the whole log is applied. Among a minority, no log need have it,
+    /// and the best log may hold entries that were overwritten elsewhere, so only the highest commit index is trusted.
     private static func choose(_ parts: [SnapshotPartFile], _ reach: Reach) -> (part: SnapshotPartFile, end: LogIndex) {
         var best = parts[0]
         for part in parts.dropFirst() {
@@ -125,7 +127,7 @@ package struct Restoration {
         return (best, reach == .minority ? best.state.commitIndex : best.state.lastIndex)
     }
 
-    /// Refuses parts of which one has committed what the chosen log has not.
+    /// Rejects the parts if one of them has committed an entry that the chosen log lacks.
     private static func requireCommitted(
         _ parts: [SnapshotPartFile], in log: LocalState, through end: LogIndex
     ) throws(RestorationError) {
@@ -138,7 +140,7 @@ package struct Restoration {
         }
     }
 
-    /// The entries that are still to be applied to a part's database.
+    /// The entries that must still be applied to a part's database.
     private static func entries(
         of part: SnapshotPartFile, through end: LogIndex
     ) throws(RestorationError) -> [Entry] {
@@ -161,14 +163,14 @@ package struct Restoration {
     }
 }
 
-/// Why nothing is restored from a cut.
+/// Why a snapshot can't be restored.
 package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertible {
     case noParts
-    /// The snapshot came to nothing.
+    /// The snapshot was aborted, or its outcome is unknown.
     case worthless(SnapshotID, SnapshotOutcome)
-    /// And that was not asked for.
+    /// Parts are missing, and the caller did not allow that.
     case partsMissing([NodeID])
-    /// What contradicts what; it names the part.
+    /// The parts contradict each other. The text describes the problem and names the part.
     case notOneCut(String)
     case notApplicable(NodeID, String)
 

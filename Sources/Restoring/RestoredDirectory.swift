@@ -4,25 +4,26 @@ import Database
 import Node
 import Storage
 
-/// The files of one node of a cluster that begins with a restored state: an identity, and a state file that the node finds at its first
-/// start. No log is needed: it begins behind the state file (docs/internals/state-files.md, "Recovery").
+/// The files of one node of a restored cluster: an identity, and a state file that the node loads at its first start. No log is
+/// needed, because the node starts one after the state file (docs/internals/state-files.md, "Recovery").
 ///
-/// The state file comes in slices, of about the bytes that the owner asks for and one piece of a value.
+/// The state file is produced in slices. A slice can exceed the caller's byte budget by about one chunk of a value.
 package struct RestoredDirectory {
     package let identity: NodeIdentity
-    /// Nil for a state in which nothing was ever committed: such a cluster begins as any new one.
+    /// Nil if nothing was ever committed. Such a cluster starts like any new one.
     package let stateFile: FileName?
-    /// Bytes of the state file that were handed out.
+    /// Bytes of the state file produced so far.
     package var byteCount: Int { stream?.byteCount ?? 0 }
 
     private var stream: StateFileStream?
 
-    /// Begins the directory of one node. The state must not change before the last slice; several directories may be written at once.
+    /// Starts the directory of one node. The state must not change before the last slice. Several directories may be written at
+    /// once.
     ///
     /// - Parameters:
-    ///   - identity: the new cluster's id, the node's in it, and a salt of its own.
-    ///   - nodeCount: of the new cluster, whose nodes are numbered from 1.
-    ///   - fileID: drawn at random.
+    ///   - identity: the new cluster's id, the node's id, and a salt unique to the node.
+    ///   - nodeCount: the size of the new cluster, whose nodes are numbered from 1.
+    ///   - fileID: a random number.
     package init(_ machine: StateMachine, identity: NodeIdentity, nodeCount: Int, fileID: UInt64) {
         check(nodeCount > 0 && nodeCount <= Configuration.membersMax, "a cluster has 1 to \(Configuration.membersMax) nodes")
         check(identity.nodeID.rawValue > 0 && Int(identity.nodeID.rawValue) <= nodeCount, "a node is one of its cluster")
@@ -42,7 +43,7 @@ package struct RestoredDirectory {
         check(stream != nil, "a restored state is recorded by a few directories at once")
     }
 
-    /// What is to be done next for the state file, in order: `extend`s, and at the end its `publish`. Empty when all was handed out.
+    /// The next disk operations for the state file, in order: `extend`s, and finally `publish`. Empty when the file is complete.
     package mutating func next(budgetBytes: Int = 1 << 20) -> [DiskOperation.Action] {
         stream?.next(budgetBytes: budgetBytes) ?? []
     }

@@ -2,17 +2,17 @@ import Base
 import Database
 import Storage
 
-/// A state machine on its way into a state file, in slices of about the bytes that the owner asks for and one piece of a value. For tools
-/// and simulations; a running node writes its own in turns (`StateFileSaver`).
+/// Encodes a state machine as a state file, in slices. A slice can exceed the caller's byte budget by about one chunk of a value.
+/// For tools and simulations; a running node uses `StateFileSaver`.
 package struct StateFileStream {
-    /// Bytes of the file that were handed out.
+    /// Bytes of the file produced so far.
     package private(set) var byteCount = 0
     private let record: StateView
     private var writer: StateFileWriter
     private var isOver = false
     private let scratch = ByteBuffer(capacity: 1 << 16)
 
-    /// Begins a file with the state as it is, which may go on meanwhile. Nil where it is being recorded too often already.
+    /// Starts a file from a point-in-time view, so the state may keep changing. Returns nil if too many views are open.
     package init?(_ machine: StateMachine, name: FileName, header: StateFileHeader) {
         check(
             header.index == machine.appliedIndex && header.term == machine.appliedTerm, "a state file says of which state it is")
@@ -21,7 +21,7 @@ package struct StateFileStream {
         writer = StateFileWriter(name: name, header: header)
     }
 
-    /// What is to be done next, in order: `extend`s, and at the end the `publish`. Empty when all was handed out.
+    /// The next disk operations, in order: `extend`s, and finally `publish`. Empty when the file is complete.
     package mutating func next(budgetBytes: Int = 1 << 20) -> [DiskOperation.Action] {
         if isOver { return [] }
         var actions: [DiskOperation.Action] = []
