@@ -4,7 +4,7 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// Everything a node is told at its start. Nothing here changes in a run.
+/// A node's start-up settings. They do not change while the node runs.
 package struct NodeOptions: Sendable {
     package var id: NodeID
     package var clusterID: ClusterID
@@ -16,41 +16,44 @@ package struct NodeOptions: Sendable {
     package var access = AccessOptions()
     package var stateFiles = StateFileOptions()
     package var server = ServerInformation()
-    /// What this build is; only tests say something else.
+    /// This build's release. Only tests override it.
     package var release: Release
-    /// The commands of all versions.
+    /// The commands of all cluster versions.
     package let commands: CommandTable
-    /// How long to wait before dialling a peer again; doubles up to the maximum while it fails.
+    /// The delay before redialling a peer. It doubles after each failure, up to the maximum.
     package var dialRetryMin = Nanoseconds.milliseconds(20)
     package var dialRetryMax = Nanoseconds.milliseconds(500)
     /// A command that arrives while no leader has been known for this long is refused (it is definitely not executed).
     package var noLeaderGrace = Nanoseconds.milliseconds(5_000)
-    /// A node that has had no link with the leader for this long is passed over when clients that wait for data are served. Long enough to
-    /// dial again.
+    /// Blocked clients of a node that has had no link to the leader for this long are skipped when data arrives. It leaves time
+    /// to redial.
     package var absentAfter = Nanoseconds.milliseconds(200)
-    /// After this long, what it may have handed to its clients without saying so goes back. Longer than a living node stands still.
+    /// After this long without a link, popped elements whose delivery the node has not confirmed are put back. It is longer than
+    /// a live node pauses.
     package var goneAfter = Nanoseconds.milliseconds(30_000)
-    /// Without a link with another node for this long, also the one of the two dials that is dialled else (`PeerTransport`).
+    /// Normally only one node of a pair dials. After this long without a link, the other one dials too (`PeerTransport`).
     package var reverseDialTimeout = Nanoseconds.milliseconds(5_000)
-    /// How often the leader has the replicas compare their digests (`DigestCheck`); nil for never.
+    /// How often the leader makes the replicas compare their digests (`DigestCheck`); nil for never.
     package var digestCheckInterval: Nanoseconds? = .milliseconds(600_000)
-    /// Where files were set aside that the node could not start from. Without a log it is then no new node, and begins no new cluster.
+    /// Where damaged files were moved, if the node could not start from them. Such a node is not new even without a log, so it
+    /// must not start a new cluster.
     package var damagedFiles: String?
-    /// Wall clocks that differ by no more than this agree (`ClusterClock`).
+    /// The largest difference at which two wall clocks are considered to agree (`ClusterClock`).
     package var clockTolerance = Nanoseconds.milliseconds(100)
-    /// How long clients may use what they keep (CLIENT TRACKING) while no leader is known, and so no changes.
+    /// How long client-side caches (CLIENT TRACKING) stay valid while no leader is known, when the node learns of no changes.
     package var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
-    /// Instructions that scripts go on for in one turn. No result depends on it.
+    /// The number of script instructions to run per turn. No result depends on it.
     package var scriptSlice = defaultScriptSlice
     package static let defaultScriptSlice = 1_000_000
-    /// The driver's clock, the one thing that a node asks for within a turn: commands that a script calls may take longer than they count,
-    /// so its slice also ends after `scriptTime`. Nil in simulations.
+    /// The driver's clock, and the only thing that a node queries within a turn. Commands called by a script may take longer than
+    /// their instruction count suggests, so a slice also ends after `scriptTime`. Nil in simulations.
     package var scriptClock: (@Sendable () -> Instant)?
     static let scriptTime = Nanoseconds.milliseconds(20)
-    /// Instructions after which a script in the log waits for an order (`ScriptOrders`). The same on all nodes of a cluster, in all its life.
+    /// The instruction quota after which a logged script waits for an order to continue or stop (`ScriptOrders`). It must be the
+    /// same on all nodes for the cluster's whole life.
     package var scriptQuota = defaultScriptQuota
     package static let defaultScriptQuota = 5_000_000
-    /// Of distributed snapshots; the node fills itself and its run in.
+    /// Options for distributed snapshots. The node fills in its own id and incarnation.
     package var snapshots: SnapshotOptions
 
     package struct Member: Sendable, Equatable {
@@ -63,7 +66,7 @@ package struct NodeOptions: Sendable {
         }
     }
 
-    /// - Parameter release: by default this build, worked out from `commands`.
+    /// - Parameter release: defaults to this build's release, computed from `commands`.
     package init(id: NodeID, clusterID: ClusterID, members: [Member], commands: CommandTable, release: Release? = nil) {
         self.commands = commands
         self.release = release ?? Release(commands: commands)
@@ -76,47 +79,47 @@ package struct NodeOptions: Sendable {
     }
 }
 
-/// Limits at a node's doors (docs/design.md, 4.10). Bytes unless named otherwise.
+/// Bounds on a node's queues and buffers (docs/design.md, 4.10). In bytes unless the name says otherwise.
 package struct NodeLimits: Sendable {
     package var clientsMax = 10_000
-    /// Unsent replies of one client; above it none of its commands is taken until it has read. Who watches (MONITOR) is closed.
+    /// Unsent replies of one client. Above this, its commands wait until it has read; a MONITOR client is closed.
     package var clientOutputBytesMax = 256 << 20
-    /// Replies that may wait for a client before it counts as behind, and reads and the like wait for it (`ClientTable`).
+    /// Unsent replies above which a client counts as a slow reader, and its reads and similar commands wait (`ClientTable`).
     package var clientAheadBytesMax = 1 << 20
-    /// Input that may wait for earlier commands before a client is not read from for a while (`ClientTable.regulateReading`).
+    /// Input that may wait for earlier commands before the node pauses reading from the client (`ClientTable.regulateReading`).
     package var clientWaitingBytesMax = 1 << 20
-    /// Unparsed input of one client that only itself can shorten (`ClientTable.regulateReading`); above it the client is closed.
+    /// Unparsed input of a client that can't be paused (`ClientTable.regulateReading`). Above this, the client is closed.
     package var clientInputBytesMax = 1 << 30
     /// Unsent frames of one peer link; above it the link is closed and opened again.
     package var peerOutputBytesMax = 1 << 30
-    /// One command with all its arguments: the largest argument and some more.
+    /// One command with all its arguments. It is somewhat more than the largest allowed argument.
     package var commandBytesMax = 576 << 20
-    /// Commands between MULTI and EXEC, of all clients of the node.
+    /// Commands queued between MULTI and EXEC, summed over all clients of the node.
     package var queuedBytesMax = 1 << 30
-    /// A command that has more bytes of arguments than this goes through the log in pieces.
+    /// A command with more argument bytes than this goes through the log in fragments.
     package var unfragmentedBytesMax = 1 << 20
-    /// Bytes of a piece. Other clients' commands wait for the disks to write one or two.
+    /// The size of a fragment. Other clients' commands wait for the disks to write one or two fragments.
     package var pieceBytesMax = 256 << 10
-    /// Bytes that are on their way when no further piece is added.
+    /// No further fragment is proposed while this many bytes are in flight.
     package var pieceWindowBytes = 512 << 10
-    /// Commands of one client that are on their way through the log; above it the client has to wait.
+    /// The number of one client's proposals in flight. Above this, the client waits.
     package var clientProposalsMax = 10_000
-    /// Bytes of all commands of this node that are on their way through the log; above it clients have to wait.
+    /// All of this node's proposals that are not yet applied. Above this, clients wait.
     package var proposalBytesMax = 64 << 20
-    /// Bytes of them that are with the leader and not yet applied; above it the rest waits here.
+    /// Proposals that were sent to the leader and are not yet applied. Above this, the rest stays queued on this node.
     package var proposalWindowBytes = 16 << 20
-    /// A batch is closed when it reaches this size within a turn; so a batch is at most this and one command.
+    /// A batch is sealed when it reaches this size within a turn, so it exceeds this by at most one command.
     package var batchBytesMax = 1 << 20
-    /// Batches are put together into one log entry while it stays below this.
+    /// Batches are combined into one log entry while it stays below this.
     package var entryBytesMax = 4 << 20
-    /// Bytes of the keys that are remembered for clients that keep them (CLIENT TRACKING); above it the oldest are invalidated.
+    /// The keys tracked for client-side caching (CLIENT TRACKING). Above this, the oldest are invalidated.
     package var trackedKeyBytesMax = 256 << 20
-    /// Prefixes that all clients of this node are told of (CLIENT TRACKING with BCAST).
+    /// The number of CLIENT TRACKING BCAST prefixes, over all clients of this node.
     package var trackedPrefixesMax = 10_000
     package init() {}
 }
 
-/// What `INFO` tells of the process and the machine. The driver fills it in; the simulator leaves it.
+/// Facts about the process and the machine for `INFO`. The driver fills them in; the simulator keeps the defaults.
 package struct ServerInformation: Sendable {
     package var processID: Int32 = 0
     package var clientPort: UInt16 = 0

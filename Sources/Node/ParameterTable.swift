@@ -1,7 +1,7 @@
 import Database
 
-/// The parameters of Redis 7.2 that clients and test suites read or set, with Redis's defaults unless another value is the
-/// truth here.
+/// The parameters of Redis 7.2 that clients and test suites read or set. They have Redis's defaults, except where that would
+/// misdescribe this server.
 enum ParameterTable {
     private typealias Parameter = ServerConfiguration.Parameter
     private typealias Kind = ServerConfiguration.Kind

@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// The parameters that CONFIG GET and CONFIG SET know. Most exist because clients and test suites ask for them; those that
-/// steer something here say so in `effect`. docs/reference/configuration.md lists which do.
+/// The parameters of CONFIG GET and CONFIG SET. Most exist only because clients and test suites ask for them.
+/// docs/reference/configuration.md lists those that have an effect.
 struct ServerConfiguration {
     enum Kind {
         case text
@@ -12,13 +12,13 @@ struct ServerConfiguration {
         case memory(ClosedRange<Int64>)
         case boolean
         case choice([String])
-        /// Kept as its hash.
+        /// Stored as its hash.
         case password
-        /// What may wait for clients of each class (`OutputLimits`).
+        /// Output buffer limits per client class (`OutputLimits`).
         case outputLimits
-        /// Kinds of keyspace events, a letter each.
+        /// Classes of keyspace events, one letter each.
         case events
-        /// Known at start, refused in CONFIG SET.
+        /// Fixed at start-up; CONFIG SET rejects it.
         case immutable
     }
 
@@ -26,12 +26,12 @@ struct ServerConfiguration {
         let name: String
         var kind: Kind
         var value: String
-        /// Set through the log, the same on every node, because it changes results.
+        /// The parameter affects command results, so it is set through the log and is the same on every node.
         let isReplicated: Bool
         /// Another name for the same value (Redis's old `ziplist` names).
         let alias: String?
 
-        /// What KV.SET-PARAMETER calls it.
+        /// The parameter's name in KV.SET-PARAMETER.
         var nameInLog: String { if case .password = kind { AccessParameters.passwordHash.description } else { name } }
     }
 
@@ -39,23 +39,23 @@ struct ServerConfiguration {
     private(set) var parameters: [Parameter]
     private(set) var requestLimits = RequestLimits()
     private(set) var clientsMax = 10_000
-    /// Keys that are remembered for clients that keep them; 0 for no limit.
+    /// The number of keys tracked for client-side caching; 0 for no limit.
     private(set) var trackedKeysMax = 1_000_000
     /// Seconds after which an idle client is closed; 0 for never.
     private(set) var timeoutSeconds = 0
 
     /// Commands that take longer are kept in the slow log; nil for none.
     private(set) var slowTime: Nanoseconds? = .milliseconds(10)
-    /// A script that takes longer lets other clients' commands be refused; nil: none does.
+    /// Once a script has run this long, other clients' commands get a BUSY error; nil for never.
     private(set) var busyTime: Nanoseconds? = .milliseconds(5_000)
     private(set) var slowLogMax: Int64 = 128
-    /// Entries of ACL LOG.
+    /// The maximum number of entries in ACL LOG.
     private(set) var denialLogMax = 128
-    /// Delays from here on are kept by LATENCY; nil for none.
+    /// LATENCY records delays of at least this length; nil for none.
     private(set) var latencyThreshold: Nanoseconds?
-    /// What may wait for clients that listen to channels.
+    /// Output buffer limits for pub/sub clients.
     private(set) var subscriberLimits: OutputLimits
-    /// Whether the times of commands are counted.
+    /// Whether command latencies are measured.
     private(set) var tracksLatency = true
 
     private static let initial = ParameterTable.all.ordered { $0.name < $1.name }
@@ -71,16 +71,16 @@ struct ServerConfiguration {
         return parameters.firstIndex { $0.name == name || $0.alias == name }
     }
 
-    /// Puts in what the node was started with.
+    /// Sets the client limit that the node was started with.
     mutating func start(clientsMax: Int) {
         self.clientsMax = clientsMax
         guard let position = position("maxclients") else { unreachable("there is a limit on clients") }
         parameters[position].value = String(clientsMax)
-        // The process has got descriptors for so many.
+        // The process has reserved file descriptors for only this many clients.
         parameters[position].kind = .integer(1...Int64(clientsMax))
     }
 
-    /// Why a value can't be given to the parameter at `position`, or nil. `normalized` is the text to keep.
+    /// Validates a value for the parameter at `position`. Returns the error, or nil and the text to store in `normalized`.
     func objection(to bytes: ByteView, at position: Int, normalized: inout String) -> String? {
         let value = bytes.text
         normalized = value
@@ -101,7 +101,7 @@ struct ServerConfiguration {
             return value == CommandTraits.redacted
                 ? "this value is the placeholder that CONFIG GET shows instead of the password" : nil
         case .events:
-            // Kept as it was given: what is shown of it leaves a letter out (`KeyspaceEventKinds.text`).
+            // Stored as given, because the displayed form omits a letter (`KeyspaceEventKinds.text`).
             return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.objection : nil
         case .integer(let range):
             guard let number = Int64(value), !value.hasPrefix("+") else { return "argument couldn't be parsed into an integer" }
@@ -116,7 +116,7 @@ struct ServerConfiguration {
         }
     }
 
-    /// Sets a value that `objection` has nothing against.
+    /// Sets a value that `objection` has accepted.
     mutating func set(_ value: String, at position: Int) {
         parameters[position].value = value
         switch parameters[position].name {

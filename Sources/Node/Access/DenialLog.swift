@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// What this node's clients were refused lately (ACL LOG). Not replicated.
+/// Recent access denials of this node's clients (ACL LOG). Not replicated.
 struct DenialLog {
     private struct Item {
         let id: Int
@@ -19,7 +19,8 @@ struct DenialLog {
     private var items: [Item] = []
     private var nextID = 0
 
-    /// Notes a denial. The same as one of the last ten, within a minute, is counted there.
+    /// Adds a denial. If it matches one of the last ten entries and that entry is at most a minute old, that entry counts it
+    /// instead.
     mutating func note(_ denial: Denial, _ context: Denial.Context, client: String, now: Int64, limit: Int) {
         let same = items.suffix(10).lastIndex { item in
             guard item.denial.reason == denial.reason, item.context == context, now - item.updated <= 60_000 else { return false }
@@ -36,7 +37,7 @@ struct DenialLog {
 
     mutating func reset() { items = [] }
 
-    /// Replies the newest ones.
+    /// Writes the newest `count` entries as a reply.
     func write(_ count: Int, now: Int64, to writer: ReplyWriter) {
         writer.array(min(count, items.count))
         for item in items.suffix(count).reversed() {

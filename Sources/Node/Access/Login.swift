@@ -2,12 +2,12 @@ import Base
 import Database
 import RESP
 
-/// A name, and the hash of the password that came with it.
+/// A user name and the hash of the password that a client sent with it.
 struct Credentials {
     let name: [UInt8]
     let hash: [UInt8]
 
-    /// What AUTH or HELLO logs in with; the last of several. Nil for other commands.
+    /// Extracts the credentials of AUTH or HELLO (the last ones, if HELLO has several). Nil for other commands.
     init?(in arguments: Arguments, of local: LocalCommand?) {
         if local == .auth && arguments.count <= 3 {
             name = arguments.count == 2 ? User.defaultName : arguments[1].array
@@ -25,23 +25,24 @@ struct Credentials {
     }
 }
 
-/// Who a connection is, and how sure its node is of that. Places are counts of its input's bytes.
+/// A connection's authentication state. Positions are byte offsets in the connection's input stream.
 struct Login {
-    /// The cluster's users have let it in. Only then do its commands reach the data.
+    /// The connection is authenticated against the cluster's users. Only then can its commands access data.
     var isAccepted = false
-    /// It is not accepted, or its user is restricted: its commands need a look.
+    /// Its commands need an access check, because it is not authenticated or its user is restricted.
     var isGuarded = true
-    /// `User.id`, once it is accepted.
+    /// `User.id`, once it is authenticated.
     var user: UInt64 = 0
-    /// What it has logged in with by users that may be out of date. It is tried again with the present ones.
+    /// Credentials that were accepted against a possibly stale copy of the users. They are checked again against the current
+    /// users.
     var claim: Credentials?
-    /// Where the command begins that made it what it is.
+    /// The position of the last command that set `claim` or logged the connection out.
     var since: UInt64 = 0
-    /// Where the command in hand begins, and when it was first looked at.
+    /// The position of the current command, and when the node first saw it.
     var command = (place: UInt64.max, seenAt: Instant(nanoseconds: 0))
-    /// The input that had come when a read index was asked for; nil when none is awaited.
+    /// The end of the input at the time a read index was requested; nil if no request is pending.
     var asked: UInt64?
-    /// For commands that begin before this place, the node has all changes of users that were done when they were sent.
+    /// For commands that begin before this position, the node has applied every ACL change that completed before they were sent.
     var confirmed: UInt64 = 0
     /// It is in the `Authenticator`'s waiting list.
     var isWaiting = false

@@ -1,18 +1,18 @@
 import Base
 
-/// Makes wrong passwords cost time. The next attempt waits, not the reply to the last one: a guesser would not wait for a reply that is late, and would
-/// open more connections.
+/// Slows down password guessing. It delays the next attempt, not the reply to the failed one: an attacker would not wait for a
+/// late reply, and would open more connections.
 struct LoginThrottle {
-    /// By a hash of host and name. Sources that share a slot share their waits, and the table does not grow.
+    /// Keyed by a hash of host and user name. Sources that share a slot share their delay, which keeps the table bounded.
     private var slots: [UInt64: (wait: Nanoseconds, until: Instant)] = [:]
 
     private static let slotCount: UInt64 = 4096
     private static let firstWait = Nanoseconds.milliseconds(10)
     private static let waitMax = Nanoseconds.milliseconds(250)
-    /// After this long without a failure the waits begin anew.
+    /// The delay resets after this long without a failure.
     private static let memory = Nanoseconds.milliseconds(10_000)
 
-    /// Before when no password of a source is looked at.
+    /// The earliest time at which the next password from a source is checked.
     func nextAttempt(of source: UInt64) -> Instant? { slots[source % LoginThrottle.slotCount]?.until }
 
     mutating func failed(_ source: UInt64, at now: Instant) {

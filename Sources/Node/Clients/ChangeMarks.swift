@@ -1,6 +1,7 @@
 import Base
 
-/// When the state had which number of changes, by this node's clock: so it is known what its clients were sent by some instant.
+/// A short history of the state machine's change count, by this node's clock. It tells which changes had been delivered to
+/// clients by a given instant.
 struct ChangeMarks {
     private typealias Mark = (instant: Instant, changes: UInt64)
 
@@ -11,10 +12,10 @@ struct ChangeMarks {
     private var marks = RingBuffer<Mark>()
     private var latest: Mark
 
-    /// A node that has just started: it has sent nobody anything.
+    /// Starts the history of a node that has just started and has delivered nothing yet.
     init(_ instant: Instant, changes: UInt64) { latest = (instant, changes) }
 
-    /// Notes what the state has come to.
+    /// Notes the current change count.
     mutating func note(_ instant: Instant, changes: UInt64) {
         if changes == latest.changes { return }
         if marks.last.map({ latest.instant - $0.instant >= ChangeMarks.interval }) ?? true { marks.append(latest) }
@@ -22,7 +23,7 @@ struct ChangeMarks {
         latest = (instant, changes)
     }
 
-    /// The number that was reached at least so long before an instant.
+    /// The change count that was reached at least `margin` before `instant`.
     func changes(_ margin: Nanoseconds, before instant: Instant) -> UInt64 {
         if latest.instant + margin <= instant { return latest.changes }
         for index in (0..<marks.count).reversed() where marks[index].instant + margin <= instant { return marks[index].changes }

@@ -1,13 +1,12 @@
 import Base
 import RESP
 
-/// A client's connection as its node sees it: what it has sent and not yet been answered, and how it wants its answers.
+/// The node's state for one client connection: its buffers, its unanswered commands and its settings.
 ///
-/// Replies leave in the order of the commands. The rule that keeps it (see `Dispatcher`): a command is taken from the
-/// input only if its reply is certain to come after all earlier ones; otherwise the connection is *stalled* and its input
-/// waits.
+/// Replies are sent in command order. To ensure this, `Dispatcher` takes a command from the input only if its reply is certain to
+/// come after all earlier ones. Otherwise the connection is *stalled* and its input waits.
 final class ClientConnection {
-    /// Why the reply to a command that the node answers itself comes later.
+    /// Why the reply to a node-local command is deferred.
     enum Waiting: Equatable {
         /// DEBUG SLEEP.
         case time(Instant)
@@ -21,8 +20,9 @@ final class ClientConnection {
         case file
     }
 
-    /// What kind of server the client was told that this is. It is told the same for the whole connection: some libraries ask every server whether
-    /// it is a Sentinel or part of a Cluster, and then treat it as nothing else (docs/decisions/0053-one-mode-a-connection.md).
+    /// The server mode reported to the client. It is fixed for the whole connection, because some libraries ask every server
+    /// whether it is a Sentinel or part of a Cluster, and then treat it only as that
+    /// (docs/decisions/0053-one-mode-a-connection.md).
     enum Mode: String {
         case standalone, sentinel
     }
@@ -33,9 +33,9 @@ final class ClientConnection {
     let address: String
     let localAddress: String
     let openedAt: Instant
-    /// Replies on their way out. The driver consumes from it.
+    /// Unsent replies. The driver consumes from this buffer.
     let output = ByteBuffer(capacity: 512)
-    /// Input that could not be parsed or taken yet.
+    /// Input that could not be parsed or dispatched yet.
     let input = ByteBuffer(capacity: 16)
     var parser: RequestParser
     var version = RESPVersion.two
@@ -43,94 +43,97 @@ final class ClientConnection {
     /// The selected database, 0 ... 15.
     var database = 0
     var name: [UInt8] = []
-    /// What it was told that this server is; nil as long as it has not asked.
+    /// The mode reported to this client; nil until it asks.
     var mode: Mode?
     var libraryName: [UInt8] = []
     var libraryVersion: [UInt8] = []
-    /// Commands on their way through the log. Their replies are written when they are applied.
+    /// Commands that are proposed and not yet applied. Their replies are written when they are applied.
     var proposalsInFlight = 0
     /// Reads that wait for a read index.
     var readsInFlight = 0
-    /// Whether the next command waits: until earlier ones are answered, there is room, or the client has read.
+    /// The next command must wait: for earlier replies, for capacity, or for the client to read its output.
     var isStalled = false
     /// It is listed in `ClientPause.paused`.
     var isPaused: Bool = false
-    /// What its next command means depends on the outcome of the last one: it may wait for data, or select a database.
+    /// The meaning of the next command depends on the outcome of the last one, which may block or select a database.
     var awaitsOutcome = false
-    /// The state machine keeps something for it (what it waits for, watches, listens to), and is told when it is closed.
+    /// The state machine holds state for this connection (a blocked command, watched keys, subscriptions) and must be told when
+    /// it closes.
     var hasReplicatedState = false
-    /// It has sent a command that lets it listen to channels (`Subscribers`).
+    /// It has sent a command that can subscribe it to channels (`Subscribers`).
     var maySubscribe = false
-    /// It is shown no messages before this proposal is applied (after RESET); 0 for none.
+    /// After RESET, it receives no messages until this proposal is applied; 0 for none.
     var mutedThrough: UInt64 = 0
-    /// The name that the state machine knows it by, so that it can come back.
+    /// The name under which the state machine knows this subscriber, so that it can resume after reconnecting.
     var registeredName: [UInt8] = []
-    /// What was sent to it has left up to this number of `changes`, while messages still wait for it.
+    /// While messages are still in its output: the sequence number up to which all its messages were sent.
     var leftThrough: UInt64?
     /// Where the messages end in the output of a named subscriber.
     var receipts: MessageReceipts?
     /// After an orderly close: the sequence number up to which the client has received all messages.
     var receivedThrough: UInt64?
-    /// Since when more messages wait for it than the soft limit allows.
+    /// When its unsent messages began to exceed the soft output limit.
     var slowSince: Instant?
-    /// It was closed with messages waiting for it.
+    /// It was closed with unsent messages.
     var hasLostOutput = false
-    /// Its command found no data, and waits for it.
+    /// Its blocking command found no data and is waiting.
     var isBlocked = false
-    /// What its replies hand over that have not left yet (`BlockedClients`), each with the place in the output where its reply ends.
+    /// Popped elements whose replies are not sent yet (`BlockedClients`), each with the output offset at which its reply ends.
     var pendingDeliveries: [(number: UInt64, end: Int)] = []
-    /// Something among these is nowhere but in its reply. What BLMOVE moved is in the other list, and a worker that comes back looks there.
+    /// One of the pending deliveries exists only in its reply. That is not so for BLMOVE: the element is in the destination list,
+    /// where a reconnecting worker looks for it.
     var hasUnrecoverableDelivery = false
-    /// A reply that waits until it is known whether what it hands over is still the client's.
+    /// A reply that is held until it is known whether its popped element still belongs to this client.
     var claimed: (handover: UInt64, reply: [UInt8])?
-    /// It waits until the client has read its replies (`ClientTable`).
+    /// Its commands wait until the client has read its replies (`ClientTable`).
     var awaitsReader = false
-    /// More replies than a client may be ahead by were waiting for it, and they have not all left since.
+    /// Its unsent replies exceeded `clientAheadBytesMax`, and the output has not drained since.
     var isSlowReader = false
-    /// Reads that were confirmed and are served when the client has read what it has.
+    /// Confirmed reads that are served once the client has read its pending output.
     var postponed: ReadQueue.Batch?
-    /// The number of the last batch of reads in which it has a script.
+    /// The number of the last read batch that contains a script of this connection.
     var scriptBatch: UInt64 = 0
-    /// The source of its next read went through the log, which is tried once.
+    /// The script source of its next read was already proposed to the log. This is tried only once.
     var hasOfferedScript = false
-    /// Bytes that its commands on their way through the log are expected to reply with, since it last waited.
+    /// The expected reply bytes of the commands that it has proposed since it last had to wait.
     var expectedBytes = 0
-    /// The largest of its last replies through the log; 0 while they are small.
+    /// The largest of its recent replies to logged commands; 0 while they are small.
     var usualReplyBytes = 0
-    /// What it has sent since MULTI.
+    /// The commands queued since MULTI.
     var transaction: QueuedTransaction?
-    /// It has sent WATCH, and nothing since that ends it.
+    /// A WATCH is in effect.
     var isWatching = false
-    /// Replies that leave behind those of commands that are on their way; kept for the next ones.
+    /// Replies that must be sent after those of proposals in flight. The object is kept for reuse.
     var owedReplies: OwedReplies?
-    /// Whether there are any.
+    /// Whether `owedReplies` holds any.
     var owesReplies = false
     /// Replies of `CLIENT REPLY OFF`, or of the one command after `SKIP`, are not written.
     var repliesAreOff = false
     var skipsNextReply = false
-    /// The reply of the command that its node answers now is the skipped one.
+    /// `CLIENT REPLY SKIP` applies to the command that the node is answering now.
     var skipsReply = false
     /// The proposal whose reply is not written (after `CLIENT REPLY SKIP`); 0 for none.
     var skippedProposal: UInt64 = 0
-    /// What the node waits for before it answers a command of its own. Nothing more is taken from the input until then.
+    /// Set while the reply to a node-local command is deferred. No further input is dispatched until then.
     var waiting: Waiting?
-    /// The command whose reply the node owes, to be counted when it is given: its index in the table, its words, when it was taken.
+    /// The command whose reply is deferred, kept for the statistics: its index in the command table, its arguments, and when it
+    /// was dispatched.
     var owed: (index: Int, words: [[UInt8]], taken: Instant)?
     /// CLIENT TRACKING is on (`KeyTracker`).
     var tracking: ClientTracking?
     var isNoEvict = false
     var isNoTouch = false
-    /// It is shown what the other clients send (MONITOR).
+    /// It has sent MONITOR.
     var isMonitor = false
-    /// The client sends nothing more; it may be gone.
+    /// The client has closed its sending side, and may be gone entirely.
     var hasInputEnded = false
-    /// Closed as soon as the output has left; nothing more is read.
+    /// No more input is read, and the connection closes as soon as its output is sent.
     var isClosing = false
-    /// The driver was told to close it behind its output.
+    /// The driver was told to close it after sending its output.
     var isLeaving = false
     /// Whether this turn's effects (or the held ones) already name the connection.
     var isListedForOutput = false
-    /// The driver was told to read nothing more from it for now (`ClientTable.regulateReading`).
+    /// The driver was told to pause reading from it (`ClientTable.regulateReading`).
     var isReadingPaused = false
     var lastCommandAt: Instant
     /// Full name of the last command, for CLIENT LIST.
@@ -146,13 +149,13 @@ final class ClientConnection {
         lastCommandAt = openedAt
     }
 
-    /// Whether every command taken so far is answered.
+    /// Whether every command dispatched so far is answered.
     var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !owesLocalReply }
 
-    /// Whether a command that its node answers by itself is still to be answered. Whatever follows it waits.
+    /// Whether the reply to a node-local command is deferred. Later commands wait for it.
     var owesLocalReply: Bool { waiting != nil }
 
-    /// Where the next reply goes.
+    /// The writer for the next reply.
     var writer: ReplyWriter { ReplyWriter(output, version: version, discards: repliesAreOff || skipsReply) }
 
     /// Returns false if the next command must wait, because its meaning or its place among the replies depends on an unanswered one.

@@ -2,7 +2,7 @@ import Base
 
 /// Maps the output of a named subscriber to sequence numbers, so that an orderly close tells exactly which messages the client received.
 struct MessageReceipts {
-    /// The messages of one turn, which leave in one write.
+    /// The messages of one turn, which are sent in one write.
     private struct Write {
         let turn: UInt64
         /// The client has all messages up to this sequence number if it has the earlier writes.

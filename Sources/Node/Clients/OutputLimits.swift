@@ -1,19 +1,19 @@
 import Base
 
-/// How much output may wait for the clients of a class (`client-output-buffer-limit`).
+/// The output buffer limits of a client class (`client-output-buffer-limit`).
 struct OutputLimits {
-    /// Bytes at which a client is closed; 0 for none.
+    /// The hard limit in bytes, at which a client is closed; 0 for none.
     var hard = 0
-    /// Bytes over which it may not stay for longer than `softTime`; `Int.max` for none.
+    /// The soft limit in bytes, which a client may exceed for at most `softTime`; `Int.max` for none.
     var soft = Int.max
     var softTime = Nanoseconds.milliseconds(0)
 
-    /// What is no more than this is within both.
+    /// The lower of the two limits.
     var lowest: Int { min(hard == 0 ? Int.max : hard, soft) }
 
     private static let classes = ["normal", "slave", "pubsub"]
 
-    /// Takes the changes of `words`, four for each class, into `current`; returns the error, or nil.
+    /// Merges the settings in `text` (four words per class) with `current` into `normalized`. Returns the error, or nil.
     static func objection(to text: String, current: String, normalized: inout String) -> String? {
         let words = text.split(separator: " ").map(String.init)
         var values = current.split(separator: " ").map(String.init)
@@ -33,7 +33,7 @@ struct OutputLimits {
         return nil
     }
 
-    /// The limits of a class in a text that `objection` has normalized.
+    /// Reads the limits of one class from a text that `objection` has normalized.
     init(of name: String, in text: String) {
         let words = text.split(separator: " ").map(String.init)
         guard let place = words.firstIndex(of: name), place + 3 < words.count, let hard = Int(words[place + 1]),

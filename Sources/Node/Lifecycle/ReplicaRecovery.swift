@@ -4,8 +4,9 @@ import Database
 import RESP
 import Storage
 
-/// Rebuilds a group from its newest state file and its log, record by record: entries known to be committed are applied at
-/// once, the rest waits for a leader to say. Memory is bounded by the log cache and by what was never known to be committed.
+/// Rebuilds a group from its newest state file and its log, one WAL record at a time. Entries known to be committed are applied
+/// at once; the rest wait until a leader commits them. Memory use is bounded by the log cache plus the entries not known to be
+/// committed.
 struct ReplicaRecovery: RecoveryVisitor {
     let machine: StateMachine
     var applyMarker: ApplyMarker?
@@ -14,7 +15,7 @@ struct ReplicaRecovery: RecoveryVisitor {
     /// The last entry in the state file, and its term; zero without one.
     private let stateIndex: LogIndex
     private let stateTerm: Term
-    /// The log began anew there, or must, because it ends before the state file or holds another history at its end.
+    /// Set if the log must restart after the state file, because it ends before the file's last entry or has another term there.
     private(set) var restart: (index: LogIndex, term: Term)?
     /// Entries kept for the log cache and for what is not applied yet, contiguous up to `state.lastIndex`.
     private var tail = RingBuffer<Entry>()
@@ -22,9 +23,9 @@ struct ReplicaRecovery: RecoveryVisitor {
     private let cacheBytesMax: Int
     private let report: (Int, Int) -> Void
 
-    /// Starts with the state of a state file, or with an empty database.
+    /// Starts from the state in a state file, or from an empty database.
     ///
-    /// - Parameter scriptQuota: as `NodeOptions` has it.
+    /// - Parameter scriptQuota: `NodeOptions.scriptQuota`.
     init(machine: StateMachine, scriptQuota: Int, cacheBytesMax: Int, progress: @escaping (Int, Int) -> Void) {
         self.machine = machine
         self.machine.awaitOrders(afterEach: scriptQuota)
@@ -74,7 +75,8 @@ struct ReplicaRecovery: RecoveryVisitor {
     }
 
     private mutating func applyCommitted() {
-        // What a state file that can't be used would have covered is missing here; `StateRecovery.requireReach` says so in the end.
+        // If a state file is unusable, the entries that it covered may be missing. `StateRecovery.requireReach` reports that
+        // later.
         guard let first = tail.first, first.index <= state.appliedIndex.next else { return }
         while state.appliedIndex < min(state.commitHint, state.lastIndex) {
             let next = state.appliedIndex.next
@@ -82,11 +84,12 @@ struct ReplicaRecovery: RecoveryVisitor {
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
             while !machine.apply(entry, replies: nobody, marker: applyMarker) {
                 let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
-                // The rest of what the log says of the script comes later, or from the leader: the node goes on with it then.
+                // The script's next order is in a later WAL record, or will come from the leader. The script resumes then.
                 if !machine.hearOrders(among: (0...known).map { tail[$0] }) { return }
             }
             state.appliedIndex = next
-            // A running node frees flushed keys between entries. No client waits here, so they go before the next entry allocates.
+            // A running node frees flushed keys gradually. No client is waiting here, so free them all before the next entry
+            // allocates.
             while machine.hasDropped { machine.freeDropped() }
         }
         while tailBytes > cacheBytesMax, let oldest = tail.first, oldest.index <= state.appliedIndex, tail.count > 1 {
@@ -132,17 +135,18 @@ struct ReplicaRecovery: RecoveryVisitor {
     }
 
     mutating func incarnation(_ incarnation: Incarnation) {
-        // The present one is stated again when the log is trimmed.
+        // The current incarnation is written again when the log is compacted, so it can repeat.
         check(incarnation >= self.incarnation, "runs are counted up")
         self.incarnation = incarnation
     }
 
     mutating func progress(bytesDone: Int, bytesTotal: Int) { report(bytesDone, bytesTotal) }
 
-    /// What was found, for consensus. Called once, at the end.
+    /// The recovered Raft state. Call it once, after the whole log is read.
     ///
-    /// A state file holds what is committed. So where the log has its last entry, the rest of the log follows it; where it has not
-    /// (the process ended between the state file's arrival and the log's new beginning), nothing of the log counts.
+    /// A state file holds only committed entries. If the log contains the file's last entry, the rest of the log is kept.
+    /// Otherwise the whole log is discarded: the process stopped after it received the state file and before it restarted the
+    /// log.
     mutating func recoveredState() -> RecoveredState {
         check(state.baseIndex <= stateIndex, "a log begins behind a state file that was loaded")
         if stateIndex > .zero, term(at: stateIndex) != stateTerm {
@@ -152,7 +156,7 @@ struct ReplicaRecovery: RecoveryVisitor {
             empty(behind: stateIndex)
             restart = (stateIndex, stateTerm)
         }
-        // Whoever sent the state file was in this term, or in a later one; nobody was voted for in it.
+        // The node that sent the state file was in this term or a later one. This node has not voted in this term.
         if state.hardState.term < state.baseTerm {
             meets("stateAheadOfTerm")
             state.hardState = HardState(term: state.baseTerm)

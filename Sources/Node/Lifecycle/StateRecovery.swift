@@ -3,27 +3,27 @@ import Consensus
 import Database
 import Storage
 
-/// Finds a group's newest state file that is whole, and loads it. A damaged one is passed over, as long as the log reaches
-/// back to the one before; whether it does, is known when the log is read (`requireReach`).
+/// Finds and loads a group's newest intact state file. A damaged file is skipped, which is safe only if the log reaches back to
+/// an older file. `requireReach` checks that after the log is read.
 package struct StateRecovery {
     private let source: any RecoverySource
     private let identity: NodeIdentity
     private let group: GroupID
     private let commands: CommandTable
     private let report: (Int, Int) -> Void
-    /// The state after `file`, or nil without one.
+    /// The state from the loaded file; nil if there is none.
     package private(set) var machine: StateMachine?
-    /// Who was in the group then.
+    /// The group's members in the loaded file.
     private(set) var configuration: Configuration?
-    /// The changes that its file holds, before the log adds to them.
+    /// The state machine's change count in the loaded file, before log replay.
     private(set) var changes: UInt64 = 0
-    /// The files that can be used, ascending by index; the last one is loaded, of the others the headers are right.
+    /// The usable files, ascending by index. The last one is loaded; for the others, only the header is verified.
     private(set) var files: [StateFile] = []
-    /// When the newest one's state was as it is.
+    /// The log time of the loaded file's state.
     private(set) var time = WallTime(microseconds: 0)
-    /// The files that can't, the newest first.
+    /// The damaged files, newest first.
     private(set) var unusable: [(name: FileName, error: StorageError)] = []
-    /// What is left of files that were never finished.
+    /// Leftover temporary files that were never finished.
     private(set) var unfinished: [FileName] = []
 
     package init(
@@ -37,7 +37,8 @@ package struct StateRecovery {
         report = progress
     }
 
-    /// - Throws: what `source` throws, and for files of other nodes, clusters or versions. Damage is not thrown here.
+    /// - Throws: the errors of `source`, and an error for a file of another node, cluster or version. Damaged files go to
+    ///   `unusable` instead.
     package mutating func run() throws(StorageError) {
         var names: [(name: FileName, index: LogIndex)] = []
         for name in try source.list() {
@@ -99,7 +100,7 @@ package struct StateRecovery {
         return found
     }
 
-    /// Refuses a log that begins behind all state files that can be used.
+    /// Throws if the log starts after the newest usable state file, which leaves a gap.
     package func requireReach(base: LogIndex) throws(StorageError) {
         let reached = files.last?.index ?? .zero
         if base <= reached { return }

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// The subcommands of ACL that a node answers by itself.
+/// The ACL subcommands that a node answers locally.
 struct AccessCommands: LocalCommandFamily {
     let call: LocalCall
     let denials: DenialRecorder
@@ -56,7 +56,7 @@ struct AccessCommands: LocalCommandFamily {
         denials.log.write(max(0, count), now: context.now.wall.milliseconds, to: connection.writer)
     }
 
-    /// The number behind the subcommand; nil after the error was replied.
+    /// Parses the optional number after the subcommand; nil after replying with an error.
     private func number(or usual: Int) -> Int? {
         if arguments.count == 2 { return usual }
         if let number = parseInteger(arguments[2]) { return Int(number) }
@@ -64,7 +64,7 @@ struct AccessCommands: LocalCommandFamily {
         return nil
     }
 
-    // MARK: the file
+    // MARK: the ACL file
 
     private func useFile(saves: Bool) {
         guard let path = context.options.access.filePath else {

@@ -27,7 +27,7 @@ struct AdministrationCommands: LocalCommandFamily {
         FigureReply.status.write(FigureSource(node, for: connection), to: connection.writer)
     }
 
-    /// KV.TRANSFER-LEADER [node]: answered when the transfer has begun; the new leader shows in KV.STATUS.
+    /// KV.TRANSFER-LEADER [node]: replies once the transfer has started. KV.STATUS shows the new leader.
     private func kvTransferLeader() {
         var target: NodeID?
         if arguments.count > 1 {
@@ -63,7 +63,7 @@ struct AdministrationCommands: LocalCommandFamily {
     private func debugReload() {
         var saves = true
         for index in 2..<arguments.count {
-            // The state is compared and stays where it is: nothing is flushed, nothing merged.
+            // The reloaded state is only compared with the live one, so NOFLUSH and MERGE have no effect.
             if arguments[index].equalsIgnoringCase("nosave") {
                 saves = false
             } else if !arguments[index].equalsIgnoringCase("merge") && !arguments[index].equalsIgnoringCase("noflush") {

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// CLIENT and its subcommands, about this node's own connections.
+/// CLIENT and its subcommands. They apply only to this node's connections.
 struct ClientCommands: LocalCommandFamily {
     let call: LocalCall
     let clients: ClientTable
@@ -81,8 +81,8 @@ struct ClientCommands: LocalCommandFamily {
         connection.writer.ok()
     }
 
-    /// CLIENT PAUSE milliseconds [WRITE | ALL]: holds the commands of this node's clients. Of two pauses the stricter and the
-    /// longer hold.
+    /// CLIENT PAUSE milliseconds [WRITE | ALL]: pauses this node's clients. If pauses overlap, the stricter mode and the later
+    /// end apply.
     private func clientPause() {
         var holdsReads = true
         if arguments.count > 4 { return replyError("ERR syntax error") }
@@ -151,7 +151,7 @@ struct ClientCommands: LocalCommandFamily {
         copy.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
-    /// What kind of client a connection has.
+    /// The client type of a connection.
     private func type(of connection: ClientConnection) -> ClientType { subscribers.isSubscribed(connection) ? .pubsub : .normal }
 
     private func clientInfo() {
@@ -192,10 +192,10 @@ struct ClientCommands: LocalCommandFamily {
     }
 }
 
-/// Kinds of clients as CLIENT LIST and CLIENT KILL name them.
+/// The client types of CLIENT LIST and CLIENT KILL.
 private enum ClientType {
     case normal, pubsub
-    /// There are none: nodes are no clients of one another.
+    /// These match no connection, because nodes are not clients of each other.
     case master, replica
 
     init?(_ word: ByteView) {
@@ -213,7 +213,7 @@ private enum ClientType {
     }
 }
 
-/// The conditions of CLIENT KILL; all that are given must hold.
+/// The filters of CLIENT KILL. A connection must match all that are given.
 private struct KillFilter {
     var id: UInt64?
     var address: String?

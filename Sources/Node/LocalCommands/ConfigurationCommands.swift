@@ -2,8 +2,7 @@ import Base
 import Database
 import RESP
 
-/// CONFIG. Parameters that change results are the cluster's: they are set through the log, on every node alike; the rest is
-/// this node's own.
+/// CONFIG. Parameters that affect command results are cluster-wide and are set through the log. All others are per node.
 struct ConfigurationCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
@@ -48,10 +47,10 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
     }
 
-    /// Redis shows these, which are for its own tests, only to who names them.
+    /// Redis's test-only parameters. As in Redis, CONFIG GET shows them only when asked by exact name.
     private static let hiddenParameters: Set<String> = ["key-load-delay", "rdb-key-save-delay"]
 
-    /// The parameters with the replicated ones as the state machine has them.
+    /// All parameters, with the values of the replicated ones taken from the state machine.
     private var currentParameters: [ServerConfiguration.Parameter] {
         context.configuration.parameters.map { parameter in
             var current = parameter
@@ -65,8 +64,8 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
     }
 
-    /// CONFIG SET: all or nothing. This node's own parameters are set at once; the cluster's go through the log, and then the
-    /// reply comes from there.
+    /// CONFIG SET: sets all parameters or none. Per-node parameters are set at once. Cluster-wide ones go through the log, and
+    /// the reply is then sent when they are applied.
     private func configSet() {
         if arguments.count % 2 != 0 { return replyError("ERR wrong number of arguments for 'config|set' command") }
         var changes: [(position: Int, value: String)] = []
@@ -103,8 +102,8 @@ struct ConfigurationCommands: LocalCommandFamily {
         proposeParameters(replicated.map { (context.configuration.parameters[$0.position].nameInLog, $0.value) })
     }
 
-    /// Whether a parameter gets the value that it has while a peer still runs a release that can't replicate it. Earlier releases
-    /// accepted that (`maxmemory 0`), so it must not fail during a rolling upgrade.
+    /// Whether a parameter is being set to its current value while a peer still runs a release that can't replicate it. Earlier
+    /// releases accepted that (`maxmemory 0`), so it must not fail during a rolling upgrade.
     private func isUnchangedDuringUpgrade(_ name: String, _ value: String) -> Bool {
         guard let version = Array(name.utf8).withView({ ClusterParameter.named($0)?.version }) else { return false }
         return machine.parameter(name) == value

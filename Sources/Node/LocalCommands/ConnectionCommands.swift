@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// Commands about the connection itself. They are answered at once, when everything before them is.
+/// Commands about the connection itself. They are answered as soon as all earlier commands of the connection are.
 struct ConnectionCommands: LocalCommandFamily {
     let call: LocalCall
     let clients: ClientTable
@@ -135,7 +135,7 @@ struct ConnectionCommands: LocalCommandFamily {
         if authenticator.logIn(connection, with: credentials) { connection.writer.ok() }
     }
 
-    /// The login of HELLO; false after the error was replied.
+    /// Authenticates for HELLO; false after replying with an error.
     private func greet() -> Bool {
         if let credentials = Credentials(in: arguments, of: .hello) { return authenticator.logIn(connection, with: credentials) }
         if authenticator.isOrWouldBeAccepted(connection) { return true }

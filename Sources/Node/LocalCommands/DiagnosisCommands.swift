@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// SLOWLOG and LATENCY, about this node's own clients.
+/// SLOWLOG and LATENCY. They cover only this node's clients.
 struct DiagnosisCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
@@ -88,7 +88,7 @@ struct DiagnosisCommands: LocalCommandFamily {
         connection.writer.integer(recorder.resetLatencies((2..<arguments.count).map { arguments[$0] }))
     }
 
-    /// The samples as columns of a drawing, newest at the right, with their age below.
+    /// LATENCY GRAPH: draws the samples as columns, newest on the right, with their ages below.
     private func latencyGraph() {
         guard let event = recorder.latencies.event(arguments[2]) else {
             return replyError("ERR No samples available for event '\(arguments[2].text)'")
@@ -135,7 +135,7 @@ struct DiagnosisCommands: LocalCommandFamily {
         reply(text)
     }
 
-    /// LATENCY HISTOGRAM: how many calls took up to so many microseconds, at powers of two.
+    /// LATENCY HISTOGRAM: cumulative call counts per latency bucket. The bucket bounds are powers of two, in microseconds.
     private func latencyHistogram() {
         recorder.flush()
         var wanted: [NodeStatistics.CommandCount] = []
@@ -188,7 +188,8 @@ extension LatencyMonitor {
         }
     }
 
-    /// Upper ends in microseconds (powers of two, from 1) with the number of times up to them, where that number grows.
+    /// The upper bound of each bucket in microseconds (powers of two, from 1) with its cumulative count. Empty buckets are
+    /// omitted.
     static func cumulative(_ times: DurationHistogram) -> [(microseconds: Int64, count: Int64)] {
         var result: [(microseconds: Int64, count: Int64)] = []
         var before: UInt64 = 0

@@ -2,8 +2,8 @@ import Base
 import Database
 import RESP
 
-/// INFO. Every figure is this node's own and true; what does not exist here is not shown, except fields that clients parse and
-/// whose true value is a constant. What there is stands in `FigureSection`.
+/// INFO. Every field is a real value of this node. Redis fields that do not apply here are omitted, unless clients parse them and
+/// a constant is their true value. `FigureSection` defines the fields.
 struct InfoCommand: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder

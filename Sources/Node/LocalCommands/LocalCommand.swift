@@ -113,7 +113,7 @@ enum LocalCommand: String, CaseIterable {
         }
     }
 
-    /// For each `Command.index` of `table`: which local command it is.
+    /// Maps each `Command.index` of `table` to its local command, if it is one.
     static func map(_ table: CommandTable) -> [LocalCommand?] {
         var map = [LocalCommand?](repeating: nil, count: table.indexCount)
         for command in table.commands {

@@ -25,7 +25,7 @@ extension LocalCommandFamily {
 
     func replyError(_ text: String) { node.clients.replyError(connection, text) }
 
-    /// Replies with a text for people.
+    /// Replies with human-readable text.
     func reply(_ text: String) {
         var text: String = text
         text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }

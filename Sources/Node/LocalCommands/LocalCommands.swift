@@ -25,7 +25,7 @@ final class LocalCommands: ScriptNode {
     private let transactions: Transactions
     private let writes: WriteSubmitter
     private let shutdown: Shutdown
-    /// Where the client of the running read-only script reached this node.
+    /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
     private let passwords: PasswordGenerator = PasswordGenerator()
     private let scratch: Arguments = Arguments()
@@ -148,7 +148,7 @@ final class LocalCommands: ScriptNode {
         let caller = ClientConnection(
             id: ConnectionID(0), address: "", localAddress: scriptAddress, openedAt: view.now.instant, parser: RequestParser())
         caller.version = version
-        // Keeps it out of the effects.
+        // This temporary connection must not appear in `NodeEffects.clientOutput`.
         caller.isListedForOutput = true
         scratch.take(words.views, from: 0, count: words.count)
         run(command, scratch, for: caller)

@@ -3,7 +3,7 @@ import Consensus
 import Database
 import RESP
 
-/// KV.MEMBER: who is in the cluster, and changes of it (`Raft+Membership`).
+/// KV.MEMBER: lists and changes the cluster's members (`Raft+Membership`).
 struct MemberCommands: LocalCommandFamily {
     let call: LocalCall
     let replica: Replica
@@ -18,9 +18,9 @@ struct MemberCommands: LocalCommandFamily {
         }
     }
 
-    /// KV.MEMBER LIST: of each member, in order of id: id, state, peer address, client address, its release and the newest
-    /// version of a cluster that this knows, whether it leads, is linked, and how many entries it lacks.
-    /// What is not committed yet shows in the state: `joining` and `leaving`.
+    /// KV.MEMBER LIST: for each member, in order of id: its id, state, peer address, client address, release and newest supported
+    /// cluster version, whether it leads, whether it is connected, and its lag in entries. An uncommitted change shows as the
+    /// state `joining` or `leaving`.
     private func memberList() {
         let certain = raft.configuration(at: raft.commitIndex)
         let newest = raft.configuration
@@ -42,7 +42,7 @@ struct MemberCommands: LocalCommandFamily {
             write("knows", Int64(release?.newest.rawValue ?? 0), writer)
             write("leads", raft.leader == member ? 1 : 0, writer)
             write("linked", member == node.id || node.transport.openLink(to: member) != nil ? 1 : 0, writer)
-            // Who does not lead can't know it.
+            // Only the leader knows a member's lag.
             let lacks = matched.map { Int64(raft.lastIndex.rawValue - min(raft.lastIndex, $0).rawValue) }
             write("lacks", raft.role == .leader ? lacks ?? -1 : -1, writer)
         }
@@ -67,7 +67,8 @@ struct MemberCommands: LocalCommandFamily {
         writer.integer(value)
     }
 
-    /// KV.MEMBER ADD address: answered with the new node's id when the change is in the leader's log. It is certain when LIST says `learning`.
+    /// KV.MEMBER ADD address: replies with the new node's id once the change is in the leader's log. The change is committed when
+    /// LIST shows `learning`.
     private func memberAdd() {
         let address = arguments[2]
         guard isPeerAddress(address) else {
@@ -84,7 +85,8 @@ struct MemberCommands: LocalCommandFamily {
         }
     }
 
-    /// KV.MEMBER REMOVE node: answered when the change is in the leader's log. It is certain when LIST does not have the node any more.
+    /// KV.MEMBER REMOVE node: replies once the change is in the leader's log. The change is committed when LIST no longer shows
+    /// the node.
     private func memberRemove() {
         guard let number = parseInteger(arguments[2]), number > 0, number <= Int64(UInt32.max) else {
             return replyError("ERR no such node in this cluster")
@@ -92,7 +94,7 @@ struct MemberCommands: LocalCommandFamily {
         if change(.remove(NodeID(UInt32(number)))) { connection.writer.ok() }
     }
 
-    /// As far as the texts show it: names are not looked up here.
+    /// The member with this client address. Compares the text only, without resolving host names.
     private func member(takingClientsAt text: String) -> NodeID? {
         guard let wanted = ClientAddress(text: text) else { return nil }
         let own = ClientAddress(host: context.options.server.clientAddress, port: context.options.server.clientPort)
@@ -114,7 +116,7 @@ struct MemberCommands: LocalCommandFamily {
         return bytes.allSatisfy { $0 > 0x20 && $0 < 0x7F }
     }
 
-    /// Begins a change; false when the client was told why not.
+    /// Starts a membership change; false after replying with an error.
     private func change(_ change: MembershipChange) -> Bool {
         var known: [NodeID: String] = [:]
         for member in raft.configuration.members { known[member] = node.membership.address(of: member) }
@@ -141,7 +143,7 @@ struct MemberCommands: LocalCommandFamily {
         return false
     }
 
-    /// A leader does not remove itself: the next one does.
+    /// A leader does not remove itself. It transfers leadership, so that the next leader can remove it.
     private func handOver() {
         switch replica.transferLeadership(to: nil) {
         case .started(let successor):

@@ -3,8 +3,8 @@ import Database
 import RESP
 import Storage
 
-/// SAVE, BGSAVE and LASTSAVE, in terms of this node's state files. Nothing depends on them: every acknowledged write is in the log.
-/// What they are good for is a shorter log, and so a quicker start.
+/// SAVE, BGSAVE and LASTSAVE, implemented with this node's state files. Durability does not depend on them, because every
+/// acknowledged write is in the log. They only shorten the log, which makes start-up faster.
 struct PersistenceCommands: LocalCommandFamily {
     let call: LocalCall
     let store: StateFileStore
@@ -20,7 +20,7 @@ struct PersistenceCommands: LocalCommandFamily {
         }
     }
 
-    /// Answers when a state file of everything applied by now is durable. Only this connection waits.
+    /// SAVE: replies when a state file of everything applied so far is durable. Only this connection waits.
     private func save() {
         if store.writing != nil || store.isWanted {
             return replyError("ERR Background save already in progress")
@@ -33,7 +33,7 @@ struct PersistenceCommands: LocalCommandFamily {
         saver.save(for: connection.id)
     }
 
-    /// Begins a state file.
+    /// BGSAVE: starts a state file.
     private func backgroundSave() {
         let isScheduled = arguments.count == 2 && arguments[1].equalsIgnoringCase("schedule")
         if arguments.count > 2 || (arguments.count == 2 && !isScheduled) { return replyError("ERR syntax error") }
@@ -46,7 +46,7 @@ struct PersistenceCommands: LocalCommandFamily {
         connection.writer.simple("Background saving started")
     }
 
-    /// BGREWRITEAOF: what shortens a log here is a state file.
+    /// BGREWRITEAOF: also starts a state file, because that is how the log is shortened here.
     private func rewriteLog() {
         if store.writing != nil || store.isWanted {
             store.isWanted = true
@@ -56,7 +56,7 @@ struct PersistenceCommands: LocalCommandFamily {
         connection.writer.simple("Background append only file rewriting started")
     }
 
-    /// Begins a state file, where there is something that the newest one does not have.
+    /// Starts a state file, unless the newest one is current.
     private func beginStateFile() {
         if store.hasUnsavedEntries {
             store.requestFile()

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// CLUSTER, as clients of Redis Cluster ask it: one shard has all slots, and every node serves it (`NodeView.servingNodes`). What would divide keys or change the
-/// nodes is not there.
+/// The CLUSTER queries that Redis Cluster clients need. One shard has all slots, and every node serves it
+/// (`NodeView.servingNodes`). Subcommands that reshard or change the nodes are not supported.
 struct RedisClusterCommands: LocalCommandFamily {
     let call: LocalCall
 
@@ -23,7 +23,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         case .clusterFailureReports: countFailureReports()
         case .clusterReplicas, .clusterSlaves: clusterReplicas()
         default:
-            // A client that can't be served here is to ask another node.
+            // If this node can't serve commands, the client should ask another node.
             let nodes = node.replica.isRefusingCommands ? [] : self.node.servingNodes(for: connection)
             if nodes.isEmpty { return replyError("CLUSTERDOWN this node knows no leader: ask another one") }
             switch local {
@@ -36,8 +36,9 @@ struct RedisClusterCommands: LocalCommandFamily {
         }
     }
 
-    /// Why a connection is told that there is no cluster: its client has what a Cluster has not, another database than 0, or asked first what the server is,
-    /// and heard that it is alone. Maps of slots are always given: clients of Cluster ask for them on any of their connections.
+    /// The error for a connection that must be told that cluster mode is off: it has selected a database other than 0, which
+    /// Redis Cluster lacks, or it was already told that this server is standalone. The second case does not apply to slot maps,
+    /// because Cluster clients ask for them on any of their connections.
     private func objectionToCluster(_ local: LocalCommand) -> String? {
         let disabled = "ERR This instance has cluster support disabled"
         if connection.database != 0 { return disabled + " for a connection that selected a database other than 0" }
@@ -47,7 +48,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         return nil
     }
 
-    /// 40 hexadecimal digits that name all nodes together.
+    /// The id of the only shard: 40 hexadecimal digits.
     private var shardName: String { "\(context.options.clusterID)" + String(repeating: "0", count: 8) }
 
     private func clusterInfo() {
@@ -108,7 +109,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         }
     }
 
-    /// A node as CLUSTER NODES has it: name, address@port of the nodes, flags, master, last ping and pong, epoch, link, slots.
+    /// A line of CLUSTER NODES: name, address@peer port, flags, master, last ping and pong, epoch, link state, slots.
     private func line(_ nodes: [NodeView.ServingNode], _ index: Int) -> String {
         let node = nodes[index]
         let peerPort = ClientAddress(text: self.node.membership.address(of: node.id))?.port ?? 0
@@ -120,7 +121,7 @@ struct RedisClusterCommands: LocalCommandFamily {
             + (index == 0 ? " 0-\(KeySlot.count - 1)" : "")
     }
 
-    /// The member that an argument names; nil when the client was told that there is none.
+    /// The member that an argument names; nil after replying with an error.
     private func memberNamed() -> NodeID? {
         let wanted = arguments[2].text.lowercased()
         if let node = raft.configuration.members.first(where: { self.node.name(of: $0) == wanted }) { return node }
@@ -136,7 +137,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         for index in nodes.indices.dropFirst() { connection.writer.bulk(text: line(nodes, index)) }
     }
 
-    /// Counts the nodes at hand that say they have no link with a node.
+    /// CLUSTER COUNT-FAILURE-REPORTS: counts the reachable nodes that report having no link to the given node.
     private func countFailureReports() {
         guard let node = memberNamed() else { return }
         let reports = self.node.transport.connectedPeers.count {

@@ -3,12 +3,12 @@ import Consensus
 import Database
 import RESP
 
-/// What a node says of itself in the words of Redis's replication.
+/// Describes this node in the terms of Redis replication.
 ///
-/// Every node takes every command, so every node says `master`, everywhere: ROLE, INFO, HELLO, and `replica-read-only no`. Client libraries
-/// refuse by themselves to write through what calls itself a replica. The other nodes are named as its replicas, with addresses
-/// at which the asking client reaches them; who spreads reads over them gets linearizable ones. Who leads is Raft's business and has
-/// fields of its own (`raft_role` and `raft_leader` in the section `coracle`, KV.STATUS).
+/// Every node accepts every command, so every node reports `master` in ROLE, INFO and HELLO, and has `replica-read-only no`.
+/// Client libraries would refuse to write to a server that calls itself a replica. The other nodes are listed as its replicas, at
+/// addresses that the client can reach; reads sent to them are still linearizable. The Raft leader is reported separately
+/// (`raft_role` and `raft_leader` in the INFO section `coracle`, and KV.STATUS).
 struct ReplicationCommands: LocalCommandFamily {
     let call: LocalCall
 
@@ -39,8 +39,8 @@ struct ReplicationCommands: LocalCommandFamily {
 
     // MARK: WAIT
 
-    /// WAIT: every write that was answered is on a majority already. The number is of the other nodes known to have
-    /// everything committed; a node that does not lead knows of a majority.
+    /// WAIT: every acknowledged write is already on a majority. Returns the number of other nodes known to have all committed
+    /// entries. A follower knows this only of a majority.
     private func wait() {
         if parseInteger(arguments[1]) == nil {
             return replyError("ERR value is not an integer or out of range")
@@ -52,8 +52,8 @@ struct ReplicationCommands: LocalCommandFamily {
         connection.writer.integer(followersReached)
     }
 
-    /// WAITAOF: what WAIT says, of disks: an acknowledged write is on those of a majority, which counts as one disk here and the rest
-    /// elsewhere.
+    /// WAITAOF: like WAIT, but counts disks. An acknowledged write is on the disks of a majority, which is reported as one local
+    /// disk and the rest as replicas.
     private func waitForDisks() {
         guard let local = parseInteger(arguments[1]), let wanted = parseInteger(arguments[2]) else {
             return replyError("ERR value is not an integer or out of range")
@@ -71,14 +71,14 @@ struct ReplicationCommands: LocalCommandFamily {
         connection.writer.integer(followersReached)
     }
 
-    /// Nodes besides one that are known to have everything that is committed on their disks.
+    /// The number of nodes known to have all committed entries on disk, minus one.
     private var followersReached: Int {
         let majority = raft.configuration.voters.count / 2
         if raft.role != .leader { return majority }
         return max(majority, raft.peers.filter { $0.matchIndex >= raft.commitIndex }.count)
     }
 
-    /// What Redis's own replication is asked for: there is nothing here that would answer to it.
+    /// Rejects the commands of Redis's own replication, which has no equivalent here.
     private func refuseReplication(_ local: LocalCommand) {
         let advice =
             switch local {

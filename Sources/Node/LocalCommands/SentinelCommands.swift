@@ -3,7 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// SENTINEL, as its clients ask it: where is the master, who else is there (`NodeView.servingNodes`). What changes a Sentinel is not there.
+/// The SENTINEL queries that clients need to find the master and the other nodes (`NodeView.servingNodes`). Subcommands that
+/// reconfigure a Sentinel are not supported.
 struct SentinelCommands: LocalCommandFamily {
     let call: LocalCall
 
@@ -37,7 +38,7 @@ struct SentinelCommands: LocalCommandFamily {
         }
     }
 
-    /// Nobody is sent to a node that refuses commands: clients then ask another Sentinel.
+    /// Never sends a client to a node that refuses commands. The client then asks another Sentinel.
     private func nameMaster() {
         guard !node.replica.isRefusingCommands, let main = node.servingNodes(for: connection).first else {
             return connection.writer.nullArray()

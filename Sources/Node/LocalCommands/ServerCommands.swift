@@ -50,10 +50,10 @@ struct ServerCommands: LocalCommandFamily {
         reply(text.isEmpty ? "Nothing is wrong with this node's memory.\n" : text)
     }
 
-    /// Entries that one MEMORY PURGE frees at most, so that the node's heartbeats are not late.
+    /// The most entries that one MEMORY PURGE frees, so that it does not delay heartbeats.
     private static let purgedMax = 200_000
 
-    /// Frees what was dropped, which otherwise is freed in steps.
+    /// MEMORY PURGE: frees deleted data now instead of gradually.
     private func memoryPurge() {
         machine.freeDropped(budget: Self.purgedMax)
         connection.writer.ok()
@@ -69,7 +69,7 @@ struct ServerCommands: LocalCommandFamily {
 
     // MARK: others
 
-    /// What needs something that a node does not have: other servers that it speaks to, or code loaded at run time.
+    /// Rejects commands that need connections to other servers, or code loaded at run time.
     private func refuse(_ local: LocalCommand) {
         if local == .migrate {
             return replyError(
@@ -79,8 +79,8 @@ struct ServerCommands: LocalCommandFamily {
         replyError("ERR MODULE is not supported: a node loads no code; every node has to apply the same commands")
     }
 
-    /// SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]: ends this node as SIGTERM does. What was acknowledged is in the log of a
-    /// majority, so there is nothing to save or to lose, whatever the options. No reply comes but for an error.
+    /// SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]: stops this node as SIGTERM does. Acknowledged writes are in the logs of a
+    /// majority, so no option can save or lose data. There is no reply unless there is an error.
     private func shutDown() {
         var seen: [String] = []
         for index in 1..<arguments.count {
@@ -93,13 +93,13 @@ struct ServerCommands: LocalCommandFamily {
         if seen.contains("nosave") && seen.contains("save") || seen.contains("abort") && seen.count > 1 {
             return replyError("ERR syntax error")
         }
-        // A node that is stopping takes no commands any more, so this one came before.
+        // A stopping node accepts no commands, so no shutdown can be in progress.
         if seen.contains("abort") { return replyError("ERR No shutdown in progress.") }
         context.log(.notice, "client \(connection.address) asked this node to exit (SHUTDOWN)")
         shutdown.begin()
     }
 
-    /// LOLWUT [VERSION n ...]: Redis has a piece of computer art here. Ours is a boat.
+    /// LOLWUT [VERSION n ...]: Redis shows computer art here. Coracle shows a boat.
     private func lolwut() {
         for index in 1..<arguments.count {
             let isWord = index == 1 && arguments[index].equalsIgnoringCase("version")

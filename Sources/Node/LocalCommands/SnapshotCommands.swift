@@ -5,7 +5,8 @@ import DistributedSnapshot
 import RESP
 import Storage
 
-/// KV.SNAPSHOT: distributed snapshots for operators (docs/design.md, section 7). Every node answers them, with a leader and without.
+/// KV.SNAPSHOT: distributed snapshots for operators (docs/design.md, section 7). Every node answers these commands, even without
+/// a leader.
 struct SnapshotCommands: LocalCommandFamily {
     let call: LocalCall
     let driver: RaftDriver
@@ -28,8 +29,9 @@ struct SnapshotCommands: LocalCommandFamily {
         }
     }
 
-    /// KV.SNAPSHOT TAKE [STRICT|CAUSAL] [TIMEOUT milliseconds] [WHOLE]: answered with the id when the snapshot has begun. WHOLE: what would be
-    /// partial is aborted. Without a time limit it has 10 s, and twice what the state takes to be written and read back while clients are served.
+    /// KV.SNAPSHOT TAKE [STRICT|CAUSAL] [TIMEOUT milliseconds] [WHOLE]: replies with the id once the snapshot has started. With
+    /// WHOLE, a snapshot that would be partial is aborted. The default timeout is 10 s plus twice the time needed to write and
+    /// read back the state while serving clients.
     private func snapshotTake() {
         var request = SnapshotRequest(participants: raft.configuration.members)
         let writing = budget.duration(stateBytes: machine.usedMemory)
@@ -57,7 +59,7 @@ struct SnapshotCommands: LocalCommandFamily {
             }
         }
         do throws(SnapshotRefusal) {
-            // What Raft decided to send before the record belongs before the markers on the channels.
+            // Messages that Raft produced before the state is recorded must precede the markers on the channels.
             driver.drain()
             let id = try snapshots.begin(request)
             context.log(.notice, "snapshot \(id) started, requested by \(connection.address)")
@@ -77,7 +79,7 @@ struct SnapshotCommands: LocalCommandFamily {
                 ? "ERR node \(id.initiator) started this snapshot: only it can abort it" : "ERR the snapshot has finished")
     }
 
-    /// KV.SNAPSHOT LIST: of each snapshot, oldest first, what STATUS begins with.
+    /// KV.SNAPSHOT LIST: the first fields of STATUS for each snapshot, oldest first.
     private func snapshotList() {
         let items = archive.items.ordered { $0.id < $1.id }
         connection.writer.array(items.count)
@@ -88,8 +90,8 @@ struct SnapshotCommands: LocalCommandFamily {
         }
     }
 
-    /// KV.SNAPSHOT STATUS id: id, initiator, state, strict, age, this node's part; on the node that began it, and when it is over, the parts, what is
-    /// missing, the channels and contradictions.
+    /// KV.SNAPSHOT STATUS id: id, initiator, state, strict, age and this node's part. Once the snapshot is over, the initiator
+    /// also reports the parts, the missing nodes, the channels and any contradictions.
     private func snapshotStatus() {
         guard let id = snapshotID(arguments[2]), let item = archive[id] else {
             return replyError(Self.noSuchSnapshot)
@@ -117,7 +119,7 @@ struct SnapshotCommands: LocalCommandFamily {
         for contradiction in manifest.contradictions { writer.bulk(text: contradiction) }
     }
 
-    /// KV.SNAPSHOT REMOVE id: the files of this node, and what it knows.
+    /// KV.SNAPSHOT REMOVE id: deletes this node's files of the snapshot and forgets it.
     private func snapshotRemove() {
         guard let id = snapshotID(arguments[2]), let item = archive[id] else {
             return replyError(Self.noSuchSnapshot)
@@ -129,8 +131,8 @@ struct SnapshotCommands: LocalCommandFamily {
         connection.writer.ok()
     }
 
-    /// KV.SNAPSHOT FETCH id PART|MANIFEST offset count: the size of a file of this node and the bytes from `offset` on, at most `count` of them. Both are multiples
-    /// of 4096.
+    /// KV.SNAPSHOT FETCH id PART|MANIFEST offset count: replies with the size of this node's file and up to `count` bytes from
+    /// `offset`. Both arguments must be multiples of 4096.
     private func snapshotFetch() {
         guard let id = snapshotID(arguments[2]), let item = archive[id] else {
             return replyError(Self.noSuchSnapshot)

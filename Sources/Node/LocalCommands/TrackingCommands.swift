@@ -17,7 +17,7 @@ struct TrackingCommands: LocalCommandFamily {
         }
     }
 
-    /// What CLIENT TRACKING asks for.
+    /// The options of a CLIENT TRACKING command.
     private struct TrackingRequest {
         var options: ClientTracking.Options = []
         var redirection: UInt64 = 0
@@ -38,7 +38,7 @@ struct TrackingCommands: LocalCommandFamily {
         connection.writer.ok()
     }
 
-    /// The words behind ON or OFF; nil after the error was replied.
+    /// Parses the arguments after ON or OFF; nil after replying with an error.
     private func trackingRequest() -> TrackingRequest? {
         var request = TrackingRequest()
         var index = 3
@@ -80,7 +80,7 @@ struct TrackingCommands: LocalCommandFamily {
         return request
     }
 
-    /// What speaks against a request, of itself or beside what is on already.
+    /// The error if a request's options conflict with each other or with those already in effect.
     private func objection(to request: TrackingRequest, _ present: ClientTracking?) -> String? {
         let options = request.options
         let broadcasts = options.contains(.broadcasts)
@@ -102,7 +102,7 @@ struct TrackingCommands: LocalCommandFamily {
         return broadcasts ? objection(to: request.prefixes, beside: present?.prefixes ?? []) : nil
     }
 
-    /// Prefixes of one client must not be about the same keys: it would be told twice.
+    /// A client's prefixes must not overlap, or it would get two invalidations for one key.
     private func objection(to prefixes: [ByteView], beside present: [[UInt8]]) -> String? {
         let count = prefixes.count + tracker.prefixes.all.count
         if count > context.options.limits.trackedPrefixesMax {
@@ -124,7 +124,7 @@ struct TrackingCommands: LocalCommandFamily {
         return nil
     }
 
-    /// Which prefixes overlap with another one. In sorted order a prefix is directly followed by all that begin with it.
+    /// Finds the prefixes that overlap another one. In sorted order, a prefix is directly followed by all that begin with it.
     private static func overlapping(_ prefixes: [[UInt8]]) -> [Bool] {
         var found = [Bool](repeating: false, count: prefixes.count)
         var shortest: Int?

@@ -1,15 +1,15 @@
 import Base
 
-/// What a node did in the last second or two, for INFO's `instantaneous_*` figures, and the most memory its data has taken.
+/// A node's rates over the last second or two, for INFO's `instantaneous_*` fields, and the peak memory use of its data.
 struct ActivityMonitor {
-    /// Sums since the start of this run.
+    /// Totals since the start of this incarnation.
     struct Sums: Equatable {
         var commands: UInt64 = 0
         var bytesIn: UInt64 = 0
         var bytesOut: UInt64 = 0
     }
 
-    /// What was done per second.
+    /// Rates per second.
     struct Rates: Equatable {
         var commands: UInt64 = 0
         var bytesIn: UInt64 = 0
@@ -19,15 +19,15 @@ struct ActivityMonitor {
     private static let interval = Nanoseconds(100_000_000)
     private static let window = Nanoseconds(1_600_000_000)
 
-    /// Oldest first: at most one sample an interval, none older than the window but the first.
+    /// Oldest first, at most one per interval. Only the first can be older than the window.
     private var samples: [(at: Instant, sums: Sums)] = []
-    /// The most bytes that data took when a sample was made.
+    /// The largest data size in any sample, in bytes.
     private(set) var memoryPeak = 0
 
     /// Whether it is time for a sample.
     func isDue(_ now: Instant) -> Bool { samples.last.map { now - $0.at >= ActivityMonitor.interval } ?? true }
 
-    /// Notes the sums of now.
+    /// Adds a sample.
     mutating func note(_ sums: Sums, memory: Int, at now: Instant) {
         memoryPeak = max(memoryPeak, memory)
         if !isDue(now) { return }

@@ -20,7 +20,7 @@ final class CommandRecorder: NodeComponent {
     private(set) var latencies: LatencyMonitor = LatencyMonitor()
     private(set) var recentTimes: RecentTimes = RecentTimes()
     private var activity: ActivityMonitor = ActivityMonitor()
-    /// When a command was last taken that does not go through the log.
+    /// When a command that bypasses the log was last dispatched.
     private(set) var bypassedLogAt: Instant = Instant(nanoseconds: 0)
     private let scratch: Arguments = Arguments()
 

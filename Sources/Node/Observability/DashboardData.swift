@@ -3,7 +3,7 @@ import Consensus
 import DistributedSnapshot
 import Storage
 
-/// What the page shows (`WebPage`), as JSON: all members as this node knows them, and the snapshots that it knows of.
+/// The JSON for the dashboard (`WebPage`): the members and the snapshots, as this node knows them.
 struct DashboardData {
     private let node: NodeView
 
@@ -70,8 +70,8 @@ struct DashboardData {
             ] + cut(of: item))
     }
 
-    /// For a snapshot's picture: its nodes, and the channels with frames in flight. The initiator knows all of them, another node those
-    /// that lead to it, until it is restarted.
+    /// The data for a snapshot's diagram: its nodes, and the channels with frames in flight. The initiator knows all channels.
+    /// Another node knows only its incoming ones, and only until it restarts.
     private func cut(of item: SnapshotArchive.Item) -> [(String, Value)] {
         var nodes: [(id: NodeID, problem: String)] = []
         var channels: [(from: NodeID, to: NodeID, frames: UInt64)] = []
@@ -106,7 +106,7 @@ struct DashboardData {
         return "{" + members.joined(separator: ",") + "}"
     }
 
-    /// A text between quotes. What means something in HTML is escaped, too.
+    /// Quotes a JSON string. Characters that are special in HTML are escaped too.
     static func quoted(_ text: String) -> String {
         var quoted = "\""
         for scalar in text.unicodeScalars {

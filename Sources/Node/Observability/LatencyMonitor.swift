@@ -1,28 +1,29 @@
 import Base
 
-/// Delays of this node that were longer than `latency-monitor-threshold` (Redis, LATENCY), the last 160 seconds of each kind.
+/// This node's latency spikes that reached `latency-monitor-threshold` (LATENCY). Keeps the last 160 samples per event, at most
+/// one per second.
 struct LatencyMonitor {
-    /// One second's longest delay.
+    /// The longest delay within one second.
     struct Sample {
         let seconds: Int64
         var milliseconds: Int64
     }
 
-    /// The delays of one kind.
+    /// The samples of one kind of event.
     struct Event {
         let name: String
         /// Oldest first, at most `samplesMax`.
         var samples: [Sample] = []
-        /// The longest since the last reset.
+        /// The longest delay since the last reset.
         var longest: Int64 = 0
     }
 
     private static let samplesMax = 160
 
-    /// In order of first appearance; there are a few kinds.
+    /// In order of first appearance. There are only a few kinds.
     private(set) var events: [Event] = []
 
-    /// Notes a delay; several of one second are kept as the longest, as Redis does.
+    /// Notes a delay. As in Redis, only the longest delay of each second is kept.
     mutating func note(_ name: StaticString, _ time: Nanoseconds, seconds: Int64) {
         let milliseconds = Int64(time.rawValue / 1_000_000)
         let name = name.description
@@ -41,10 +42,10 @@ struct LatencyMonitor {
         events[position].samples.append(Sample(seconds: seconds, milliseconds: milliseconds))
     }
 
-    /// The event of a name.
+    /// Looks up an event by name.
     func event(_ name: ByteView) -> Event? { events.first { $0.name.utf8.elementsEqual(name.array) } }
 
-    /// Forgets the events whose names are given, or all; returns how many there were.
+    /// Resets the named events, or all of them if `names` is empty. Returns how many were reset.
     mutating func reset(_ names: [ByteView]) -> Int {
         let before = events.count
         if names.isEmpty {

@@ -1,6 +1,7 @@
 import Base
 
-/// The figures in the text form of Prometheus, version 0.0.4. Which there are and what they mean stands in `FigureSection`; here is what they are called.
+/// Writes the metrics in the Prometheus text format, version 0.0.4. `FigureSection` defines the values and their help texts; this
+/// file defines their Prometheus names.
 enum Metrics {
     static let type: StaticString = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -15,7 +16,7 @@ enum Metrics {
             ], "1")
         var seen: Set<String> = []
         for figure in FigureSection.all.flatMap(\.figures) + FigureSection.besides {
-            // The same figure may stand in two sections.
+            // The same field can appear in two sections.
             if figure.kind != .constant && seen.insert(figure.name).inserted { write(figure, source, to: &writer) }
         }
         return writer.text
@@ -73,8 +74,8 @@ enum Metrics {
             text += " \(value)\n"
         }
 
-        /// Limits of buckets: powers of two, from 16 microseconds to 17 seconds, in nanoseconds. There the buckets of `DurationHistogram` end, too, so
-        /// that what is said is exact.
+        /// Bucket bounds in nanoseconds: powers of two from 16 microseconds to 17 seconds. They are also bucket bounds of
+        /// `DurationHistogram`, so the counts are exact.
         private static let limits = (14...34).map { UInt64(1) << UInt64($0) }
 
         mutating func histogram(_ name: String, _ labels: [(name: String, value: String)], _ times: DurationHistogram) {
@@ -87,7 +88,7 @@ enum Metrics {
             sample("\(name)_count", labels, "\(times.count)")
         }
 
-        /// Users' text stays text: what could end a line or a value is escaped.
+        /// Escapes the characters that could end a line or a label value, so that user-supplied text can't break the format.
         static func escaped(_ text: String, quotes: Bool) -> String {
             var escaped = ""
             for scalar in text.unicodeScalars {
@@ -103,10 +104,10 @@ enum Metrics {
     }
 }
 
-/// What a figure is called as a metric: words as Prometheus's guide wants them, in base units.
+/// The Prometheus name of a `Figure`. It follows the Prometheus naming guide and uses base units.
 struct MetricName {
     let text: String
-    /// How many of the figure's units make one of the metric's, as a power of ten.
+    /// The metric's value is the figure's value divided by 10 to this power.
     var digits = 0
 
     init(_ text: String, digits: Int = 0) {
@@ -114,7 +115,7 @@ struct MetricName {
         self.digits = digits
     }
 
-    /// Nil for a figure that is no metric. One that is not listed keeps its own name.
+    /// Nil for a figure that is not exported. A figure that is not listed below keeps its INFO name.
     init?(_ figure: Figure) {
         if MetricName.omitted.contains(figure.name) { return nil }
         if let name = MetricName.names[figure.name] {
@@ -136,7 +137,7 @@ struct MetricName {
         return (number < 0 ? "-" : "") + Figure.Value.decimal(number.magnitude, digits: digits).text
     }
 
-    /// What another metric says already, what follows from others, and what differs from one who asks to the next.
+    /// Figures that are not exported: they duplicate other metrics, can be derived from them, or depend on the client that asks.
     private static let omitted: Set<String> = [
         "uptime_in_days", "used_memory_dataset", "mem_fragmentation_ratio", "mem_fragmentation_bytes", "aof_current_size",
         "instantaneous_ops_per_sec", "instantaneous_input_kbps", "instantaneous_output_kbps", "total_reads_processed",
@@ -172,16 +173,16 @@ struct MetricName {
         "disk_room_bytes": MetricName("disk_free_bytes"),
     ]
 
-    /// Every figure that is spoken of here.
+    /// The names of all figures that these tables mention.
     static var allNamed: Set<String> { omitted.union(names.keys).union(states.keys).union(columns.keys) }
 
-    /// Texts that are one of a few.
+    /// Text figures that take one of a fixed set of values.
     static let states: [String: (name: String, values: [String])] = [
         "raft_role": ("raft_role", ["leader", "follower", "candidate"]), "standing": ("standing", ["whole", "returning"]),
         "rdb_last_bgsave_status": ("state_file_outcome", ["ok", "err"]),
     ]
 
-    /// Of figures that are several values of several things: the label that tells them apart, and what each column is.
+    /// For a `rows` figure: the label that identifies a row, and the metric for each column.
     struct Columns {
         struct Column {
             let column: String

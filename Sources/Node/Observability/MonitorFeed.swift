@@ -8,9 +8,9 @@ final class MonitorFeed {
     private let replica: Replica
     private let clients: ClientTable
     private let gate: ReplyGate
-    /// In the order in which they began.
+    /// In the order in which they sent MONITOR.
     private var monitors: OrderedSet<ConnectionID> = OrderedSet()
-    /// Stored, because every command asks.
+    /// Cached, because it is checked for every command.
     private(set) var isActive: Bool = false
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ gate: ReplyGate) {
@@ -43,7 +43,8 @@ final class MonitorFeed {
     /// Administrative commands and passwords are not shown.
     func show(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
         if command.flags.contains(.admin) { return }
-        // Redis flags scripts so because it shows them at another moment. Here they are shown when they arrive, like all commands.
+        // Redis sets this flag on scripts because it shows them at a different point. Here they are shown on arrival, like all
+        // commands.
         if command.flags.contains(.skipMonitor) && !command.categories.contains(.scripting) { return }
         let line: ByteBuffer = beginLine(database: connection.database, caller: connection.address)
         let secrets = Set(context.traits.secretArguments(command.index, arguments))
@@ -75,7 +76,8 @@ final class MonitorFeed {
             guard let monitor = clients.open(id.rawValue) else { continue }
             monitor.writer.simple(line.view)
             clients.didReply(monitor)
-            // Other clients never wait for a monitor. While replies are held, it is not the monitor that is slow.
+            // Other clients never wait for a monitor. But while the node holds back replies, a backlog is not the monitor's
+            // fault.
             if monitor.output.count <= limit || gate.isHolding { continue }
             context.log(
                 .warning,

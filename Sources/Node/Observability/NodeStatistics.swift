@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// Counters of one run, for INFO and KV.STATUS. Reset by CONFIG RESETSTAT where Redis resets its own.
+/// Counters of one incarnation, for INFO and KV.STATUS. CONFIG RESETSTAT resets those that Redis resets.
 struct NodeStatistics {
     var turns: UInt64 = 0
     var connectionsReceived: UInt64 = 0
@@ -11,17 +11,17 @@ struct NodeStatistics {
     var clientsClosedForOutput: UInt64 = 0
     /// Clients that sent HTTP.
     var foreignRequests: UInt64 = 0
-    /// Clients whose commands were executed while this node was behind, so that it can't answer them.
+    /// Clients that were closed because this node can't answer their commands: no leader is known, or a state file covered them.
     var clientsClosedForUnknown: UInt64 = 0
-    /// State files of other nodes that took the place of this node's state.
+    /// State files from other nodes that replaced this node's state.
     var stateFilesInstalled: UInt64 = 0
-    /// Files that the disk has as they were written, and that can't be loaded: each one is a bug.
+    /// Files that were read back exactly as written but can't be loaded. Each one is a bug.
     var filesWrittenWrong: UInt64 = 0
     var bytesIn: UInt64 = 0
     var bytesOut: UInt64 = 0
-    /// Commands of this node's clients that were taken.
+    /// Commands dispatched for this node's clients.
     var commandsTaken: UInt64 = 0
-    /// Commands executed by the state machine here, whoever's they were.
+    /// Commands that this node's state machine executed, for the clients of any node.
     var commandsApplied: UInt64 = 0
     var reads: UInt64 = 0
     var readRequests: UInt64 = 0
@@ -31,13 +31,13 @@ struct NodeStatistics {
     var proposalsForwarded: UInt64 = 0
     var peerFramesIn: UInt64 = 0
     var peerFramesOut: UInt64 = 0
-    // A node has no clock: its times are those of the turns. What a turn itself takes (parsing, applying, writing) the
-    // driver measures.
-    /// From the first command of an entry being ready on the leader to its proposal.
+    // A node sees the time only once per turn, so these durations run from turn to turn. The driver measures the time spent
+    // within a turn (parsing, applying, writing).
+    /// On the leader: the time from when an entry's first command is ready until the entry is proposed.
     var queueTime = DurationHistogram()
     /// From the proposal of an entry to its commit, on the leader.
     var replicationTime = DurationHistogram()
-    /// How long replies were held back at a stretch, for strict snapshots.
+    /// The length of each period in which a strict snapshot held back replies.
     var holdTime = DurationHistogram()
     var leaderships: UInt64 = 0
     /// Error replies by code ("ERR", "WRONGTYPE"), in order of first appearance. At most `errorCodesMax` kinds.
@@ -56,7 +56,7 @@ struct NodeStatistics {
         var rejected: UInt64 = 0
         /// Answered with an error.
         var failed: UInt64 = 0
-        /// From being taken to being answered; nil until the first.
+        /// Latency from dispatch to reply; nil until the first call.
         var times: DurationHistogram?
     }
 
@@ -68,7 +68,7 @@ struct NodeStatistics {
         commandCounts = counts
     }
 
-    /// What CONFIG RESETSTAT sets to zero.
+    /// Resets the counters for CONFIG RESETSTAT.
     mutating func resetCounters() {
         connectionsReceived = 0
         connectionsRejected = 0

@@ -2,10 +2,10 @@ import Base
 import Database
 import RESP
 
-/// The commands of this node's clients that took longest to answer, newest first (Redis, SLOWLOG). Node-local, not replicated.
+/// The slow commands of this node's clients (SLOWLOG). Not replicated.
 ///
-/// A node has no clock of its own: a command's time goes from the turn that took it to the turn that answered it. So it holds
-/// what Redis's does not: the way through the log, and the wait for it.
+/// A node sees the time only once per turn, so a command's duration runs from the turn that dispatched it to the turn that
+/// answered it. Unlike in Redis, it therefore includes queueing and replication through the log.
 struct SlowLog {
     /// One slow command.
     struct Item {
@@ -13,7 +13,7 @@ struct SlowLog {
         /// Seconds since 1970 when it was answered.
         let seconds: Int64
         let microseconds: Int64
-        /// Its words, shortened as Redis shortens them.
+        /// Its arguments, truncated as in Redis.
         let words: [[UInt8]]
         let address: String
         let name: [UInt8]
@@ -23,7 +23,7 @@ struct SlowLog {
     private(set) var items = RingBuffer<Item>()
     private var lastID: Int64 = -1
 
-    /// Words kept of a command, and bytes kept of a word.
+    /// The arguments kept per command, and the bytes kept per argument.
     private static let wordsMax = 32
     private static let wordBytesMax = 128
 

@@ -1,15 +1,16 @@
 import Base
 
-/// How a node is, in a few numbers, for the page that any node shows of all. They come behind the signs of life (`Keepalives`) from version 3 of the cluster on.
+/// A node's health summary, which lets any node's dashboard show all nodes. Since cluster version 3 it is appended to keepalives
+/// (`Keepalives`).
 struct Vitals: Equatable {
-    /// Commands of the node's clients a second, lately.
+    /// The recent command rate of the node's clients.
     var commandsPerSecond: UInt64 = 0
-    /// What half and 99 % of the commands of the last seconds took at most, in microseconds.
+    /// The p50 and p99 command latency over the last few seconds, in microseconds.
     var medianMicroseconds: UInt64 = 0
     var p99Microseconds: UInt64 = 0
     var clients: UInt64 = 0
     var keys: UInt64 = 0
-    /// Bytes of the data, and of the process.
+    /// The size of the data, and the resident memory of the process.
     var dataBytes: UInt64 = 0
     var residentBytes: UInt64 = 0
     var logBytes: UInt64 = 0
@@ -44,7 +45,7 @@ struct Vitals: Equatable {
         for field in Vitals.fields { buffer.append(variable: self[keyPath: field]) }
     }
 
-    /// Reads what `encode` wrote; nil where there is nothing. A newer release may say more, which is passed over.
+    /// Decodes the output of `encode`; nil if it is absent. Extra fields from a newer release are skipped.
     init?(_ reader: inout ByteReader) {
         guard let count = reader.integer(UInt8.self) else { return nil }
         for index in 0..<Int(count) {
@@ -54,10 +55,10 @@ struct Vitals: Equatable {
     }
 }
 
-/// What commands took in the last seconds.
+/// Command latencies of the last few seconds.
 struct RecentTimes {
     private static let interval = Nanoseconds.milliseconds(2_000)
-    /// Those of the interval that is over, and of the one that runs.
+    /// The histograms of the previous interval and the current one.
     private var last = DurationHistogram()
     private var present = DurationHistogram()
     private var since = Instant(nanoseconds: 0)
@@ -67,7 +68,7 @@ struct RecentTimes {
         present.record(time, count: count)
     }
 
-    /// Begins the next interval when it is time.
+    /// Starts the next interval if it is due.
     mutating func turn(_ now: Instant) {
         let passed = now - since
         if passed < RecentTimes.interval { return }

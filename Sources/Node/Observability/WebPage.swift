@@ -1,9 +1,10 @@
 import HTTP
 
-/// The page that shows the cluster live: one file without outside parts, that asks its own node for `/cluster.json` each second. All that comes from there is put
-/// in as text, never as HTML.
+/// The live dashboard: one self-contained page that polls its node's `/cluster.json` every second. It inserts all that data as
+/// text, never as HTML.
 enum WebPage {
-    /// - Parameter nonce: what marks the page's own script and style, so that the browser runs nothing else.
+    /// - Parameter nonce: the Content-Security-Policy nonce of the page's script and style, so that the browser runs nothing
+    ///   else.
     static func response(nonce: UInt64) -> HTTPResponse {
         let mark = String(nonce, radix: 16)
         let page = text.split(separator: "NONCE", omittingEmptySubsequences: false).joined(separator: mark)

@@ -1,27 +1,29 @@
 import Base
 
-/// The time of this node as the log needs it: no minority of clocks moves it, it never goes back, and it never stands still
+/// The time that this node uses for the log. A minority of wrong clocks can't move it, and it never goes backwards or stops
 /// (docs/decisions/0054-majority-time.md).
 ///
-/// The node's own wall clock counts while a majority of the voters' clocks agree with it. Otherwise time goes on by the monotonic clock, within what
-/// their clocks allow.
+/// The node uses its own wall clock while a majority of the voters' clocks agree with it. Otherwise time advances with the
+/// monotonic clock, within the range that the voters' clocks allow.
 ///
-/// The log's time never goes back, so that what has expired stays so. After a majority of clocks was ahead it would stand still until they have caught up:
-/// no lock would run out. So while the clocks are behind the log, time goes on from there a sixteenth slower, until both agree again.
+/// Log time never goes backwards, so that expired keys stay expired. If a majority of clocks was ahead and is then corrected, log
+/// time would stop until they caught up, and no lock would expire. So while the clocks are behind the log, time advances from the
+/// log's time at 15/16 speed until the two agree again.
 struct ClusterClock {
-    /// What a wall clock shows, as its distance from this node's monotonic clock in microseconds. A range: nobody knows how long the frame that told it took.
+    /// A wall clock reading, as its offset from this node's monotonic clock in microseconds. It is a range, because the network
+    /// delay of the frame that carried it is unknown.
     struct Reading {
         var offsets: ClosedRange<Int64>
         var takenAt: Instant
 
-        /// A reading says less as it ages: the monotonic clock drifts.
+        /// The range widens as the reading ages, because the monotonic clock drifts.
         func offsets(at instant: Instant, margin: Int64 = 0) -> ClosedRange<Int64> {
             let margin = margin + Int64((instant - takenAt).rawValue / 16_000)
             return (offsets.lowerBound - margin)...(offsets.upperBound + margin)
         }
     }
 
-    /// The clocks that count.
+    /// The clocks of the voters.
     struct Voters {
         var others: [Reading] = []
         var includesOwn = true
@@ -31,36 +33,36 @@ struct ClusterClock {
     /// Microseconds by which clocks that agree may differ.
     private let tolerance: Int64
     private(set) var voters = Voters()
-    /// The own clock's offset when it was judged last.
+    /// This node's wall clock offset at the last `judge`.
     private var judgedOffset: Int64 = 0
-    /// The offset that the clocks of a majority allowed last.
+    /// The last offset that a majority of the clocks allowed.
     private var agreed: Reading?
-    /// What counts instead of the own clock's offset; nil while that is believed.
+    /// The offset to use instead of this node's own; nil while its own clock is trusted.
     private var replacement: Int64?
-    /// A time of the log, and when it was noticed.
+    /// A log time, and the instant at which this node saw it.
     private var base = WallTime(microseconds: 0)
     private var since = Instant(nanoseconds: 0)
-    /// What the own clock showed last.
+    /// The last reading of this node's wall clock.
     private(set) var own = WallTime(microseconds: 0)
-    /// How far the cluster's time is ahead of the own clock, in microseconds; negative where it is behind.
+    /// How far cluster time is ahead of this node's wall clock, in microseconds; negative if it is behind.
     private(set) var ahead: Int64 = 0
 
-    /// A clock that has heard of no other one yet.
+    /// Starts without readings of other clocks.
     init(tolerance: Nanoseconds) { self.tolerance = Int64(tolerance.rawValue / 1000) }
 
-    /// Whether the clocks of the others speak against this node's.
+    /// Whether this node's wall clock is overruled by the other voters' clocks.
     var isOutvoted: Bool { replacement != nil && abs(ahead) > tolerance }
 
-    /// The distance of a wall clock from the monotonic one.
+    /// The offset of a wall clock from the monotonic clock, in microseconds.
     static func offset(_ wall: WallTime, at instant: Instant) -> Int64 { wall.microseconds - Int64(instant.nanoseconds / 1000) }
 
-    /// The time now.
+    /// The current cluster time.
     ///
     /// - Parameter log: the newest time that the log is known to have.
     mutating func time(_ now: Now, log: WallTime) -> WallTime {
         own = now.wall
         let offset = ClusterClock.offset(now.wall, at: now.instant)
-        // A clock that was just set is judged before anything is stamped with it.
+        // If the wall clock has jumped, compare it with the others before using it for a timestamp.
         if abs(offset - judgedOffset) > tolerance / 16 { judge(at: now.instant) }
         let elapsed = Int64((now.instant - since).rawValue / 1000)
         var least = WallTime(microseconds: base.microseconds + elapsed - elapsed / 16)
@@ -73,7 +75,7 @@ struct ClusterClock {
         return time
     }
 
-    /// Takes what is known of the voters' clocks at the moment of the last `time`.
+    /// Updates the readings of the voters' clocks, as of the last call to `time`.
     mutating func compare(with voters: Voters, at instant: Instant) {
         check(voters.quorum > 0, "a majority is somebody")
         self.voters = voters
@@ -88,7 +90,8 @@ struct ClusterClock {
         if readings.count(where: { agrees($0, with: offset, at: instant) }) >= voters.quorum {
             (agreed, replacement) = (ownReading, nil)
         } else if readings.count >= voters.quorum {
-            // A majority holds a right clock: the true time is not before what a majority has reached, nor after what a majority has not.
+            // Every majority includes a correct clock. So the true time is not before a time that a majority has reached, and not
+            // after a time that a majority has not reached.
             let earliest = readings.map(\.offsets.lowerBound).sorted()[readings.count - voters.quorum]
             let latest = readings.map(\.offsets.upperBound).sorted()[voters.quorum - 1]
             check(earliest <= latest, "two majorities share a clock")

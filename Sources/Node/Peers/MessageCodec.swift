@@ -168,7 +168,7 @@ package enum MessageCodec {
             let commit = reader.integer(UInt64.self), let round = reader.integer(UInt64.self),
             let count = reader.integer(UInt32.self), previousIndex < UInt64.max - UInt64(count)
         else { return nil }
-        // An entry takes 13 bytes at least: a count that can't be true reserves nothing.
+        // An entry takes at least 13 bytes. Reject an impossible count before reserving memory for it.
         if Int(count) > reader.remaining / 13 { return nil }
         var entries: [Entry] = []
         entries.reserveCapacity(Int(count))

@@ -1,11 +1,12 @@
 import Base
 
-/// How a node has shown that it belongs to the cluster.
+/// How a peer proved that it belongs to the cluster.
 package enum PeerProof: String, Sendable {
     case certificate, secret
 }
 
-/// What two nodes say before their hellos where membership has to be proven. A driver runs it, and reports the link when it is done.
+/// The authentication handshake between two nodes, which precedes their hellos. A driver runs it, and reports the link to the
+/// node when it has succeeded.
 ///
 ///     dialler                        acceptor
 ///     challenge (node, nonce)  -->
@@ -13,33 +14,34 @@ package enum PeerProof: String, Sendable {
 ///     proof                    -->
 ///                              <--   proof
 ///
-/// With a secret, a proof is an HMAC of the sender's role, the cluster and both challenges: it is of no use on another connection or in the other
-/// direction. The dialler proves first, so that who merely connects gets nothing to guess the secret from. Inside TLS the certificate has to
-/// name the node of the challenge, and a proof is empty: it says that the sender is satisfied.
+/// With a shared secret, a proof is an HMAC of the sender's role, the cluster id and both challenges, so it can't be replayed on
+/// another connection or in the other direction. The dialler sends its proof first, so that an attacker who merely connects gets
+/// nothing to guess the secret from. With TLS, the certificate must name the node in the challenge, and a proof is empty: it only
+/// says that the sender has accepted the certificate.
 package struct PeerAdmission {
-    /// What the other side is judged by.
+    /// What the peer is authenticated with.
     package enum Evidence {
-        /// The first one is used, each is accepted.
+        /// This node signs with the first secret and accepts any of them.
         case secrets([[UInt8]])
-        /// The URIs in its certificate, which TLS has verified.
+        /// The URIs in the peer's certificate, which TLS has verified.
         case certificate(names: [String])
     }
 
-    /// Why there is no link.
+    /// Why the handshake failed.
     package enum Failure: Error, Equatable {
-        /// This side objects. The words are for the other side, too.
+        /// This node rejects the peer. The reason is also sent to the peer.
         case objection(String)
-        /// The other side does.
+        /// The peer rejected this node.
         case refused(String)
     }
 
     /// Random bytes of a challenge.
     package static let nonceBytes = 32
-    /// Why a dialler is refused that offers more than a node knows.
+    /// Reasons for refusing a dialler that uses a kind of authentication that this node is not configured for.
     package static let lacksTLS = "the node that was dialled has no TLS between nodes (--peer-tls)"
     package static let lacksSecret = "the node that was dialled has no secret (--peer-secret-file)"
 
-    /// The other side, once it is proven.
+    /// The peer, once it is authenticated.
     package private(set) var peer: NodeID?
     private let cluster: ClusterID
     private let dialled: NodeID?
@@ -47,9 +49,9 @@ package struct PeerAdmission {
     private let ownChallenge: [UInt8]
     private var other: (node: NodeID, challenge: [UInt8])?
 
-    /// Begins; the dialler's first frame goes to `output`.
+    /// Starts the handshake. A dialler writes its first frame to `output`.
     ///
-    /// - Parameter dialled: whom this node dialled; nil where it accepted the connection.
+    /// - Parameter dialled: the node that this node dialled; nil if this node accepted the connection.
     package init(cluster: ClusterID, node: NodeID, dialled: NodeID?, evidence: Evidence, nonce: [UInt8], output: ByteBuffer) {
         check(nonce.count == PeerAdmission.nonceBytes, "a challenge has its random bytes")
         self.cluster = cluster
@@ -62,12 +64,13 @@ package struct PeerAdmission {
     /// The URI by which a certificate names a node.
     package static func certificateName(cluster: ClusterID, node: NodeID) -> String { "coracle://\(cluster)/\(node)" }
 
-    /// Whether a connection begins with an admission; nil while too little has come.
+    /// Whether a connection starts with this handshake; nil until enough bytes have arrived.
     package static func begins(_ input: ByteView) -> Bool? {
         input.count < PeerFrame.headerBytes ? nil : input[8] == PeerFrameType.challenge.rawValue
     }
 
-    /// Whether a connection begins with a handshake record of TLS, as no command, request or first frame does; nil while too little has come.
+    /// Whether a connection starts with a TLS handshake record; nil until enough bytes have arrived. No command, HTTP request or
+    /// first frame starts with those bytes.
     package static func beginsTLS(_ input: ByteView) -> Bool? {
         if !input.isEmpty && input[0] != 0x16 { return false }
         return input.count < 2 ? nil : input[1] == 0x03
@@ -76,7 +79,7 @@ package struct PeerAdmission {
     /// Appends a refusal, which nodes of all releases log.
     package static func refuse(_ reason: String, to output: ByteBuffer) { write(.refusal, Array(reason.utf8), to: output) }
 
-    /// Takes its frames out of `input` and answers them. What follows the other side's proof stays.
+    /// Consumes the handshake's frames from `input` and answers them. Bytes after the peer's proof stay in `input`.
     package mutating func receive(_ input: ByteBuffer, output: ByteBuffer) throws(Failure) {
         while peer == nil {
             var consumed = 0
@@ -105,7 +108,8 @@ package struct PeerAdmission {
         if case .certificate(let names) = evidence, let flaw = PeerAdmission.flaw(of: names, cluster: cluster, node: node) {
             throw .objection("the certificate of node \(node) \(flaw)")
         }
-        // Before the proof: whoever has the address of one node must not get a proof to pass on to another.
+        // Check this before sending the proof: an attacker at one node's address must not get a proof that it can relay to
+        // another node.
         if let dialled, dialled != node {
             throw .objection("node \(node) answers at the address of node \(dialled): check the list of peers")
         }
@@ -114,7 +118,7 @@ package struct PeerAdmission {
         prove(for: challenge.array, to: output)
     }
 
-    /// Why a certificate with these URIs is not that of a node: "is for another node". Nil when it is.
+    /// Why a certificate with these URIs does not identify `node`, such as "is for another node"; nil if it does.
     package static func flaw(of names: [String], cluster: ClusterID, node: NodeID) -> String? {
         let names = names.map { $0.lowercased() }
         if names.contains(certificateName(cluster: cluster, node: node)) { return nil }

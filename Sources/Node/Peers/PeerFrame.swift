@@ -4,38 +4,38 @@ import Storage
 
 /// What a peer frame carries. The numbers are on the wire and never change their meaning.
 package enum PeerFrameType: UInt8, Sendable {
-    /// First frame in each direction: who speaks, of which cluster, in which run.
+    /// The first frame in each direction: the sender's node id, cluster and incarnation.
     case hello = 1
     /// The other side's hello was refused; the payload says why, then the link is closed.
     case refusal = 2
     /// A Raft message of one group.
     case raft = 3
-    /// Commands of the sender's clients on their way to the leader.
+    /// Commands of the sender's clients, forwarded to the leader.
     case proposals = 4
     /// A message about distributed snapshots (`SnapshotMessage`); not part of any channel's state.
     case snapshot = 5
-    /// "I am here" (`Keepalives`).
+    /// A keepalive (`Keepalives`).
     case presence = 6
-    /// Where the sender takes clients ("host:port"), behind its hello.
+    /// The sender's client address ("host:port"), sent after its hello.
     case clientAddress = 7
-    /// A message to a channel that is not worth a place in the log (`VolatileChannels`).
+    /// A pub/sub message that bypasses the log (`VolatileChannels`).
     case message = 8
-    /// "You were removed from the cluster": the cluster's id and the node's (`Membership`).
+    /// Tells the receiver that it was removed from the cluster. Carries the cluster id and the node id (`Membership`).
     case removal = 9
-    /// "I am at work on a script" (`BusyKeepalive`). From version 3 of a cluster on.
+    /// The sender is busy running a script (`BusyKeepalive`). Since cluster version 3.
     case pulse = 10
-    /// Keys that the sender's clients have read (`KeyUsage`). From version 4 of a cluster on.
+    /// Keys that the sender's clients have read (`KeyUsage`). Since cluster version 4.
     case keyUsage = 11
-    /// "Send me a piece of a state file" (`StateFileRequest`).
+    /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
-    /// A piece of a state file (`StateFilePiece`).
+    /// A chunk of a state file (`StateFilePiece`).
     case stateFilePiece = 17
-    /// Before the hellos, where membership has to be proven (`PeerAdmission`).
+    /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
 
-    /// Whether the frame is one of those whose sending and receipt a distributed snapshot cuts between. (A piece of a state file carries
-    /// what its sender had applied: whoever installs it depends on that.)
+    /// Whether distributed snapshots count the frame as a message on a channel. State file chunks count because they carry state
+    /// that the sender has applied, so the node that installs them causally depends on the sender.
     package var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
@@ -58,9 +58,9 @@ package enum PeerFrameType: UInt8, Sendable {
 /// | 24 | 4 | zero, for a later version |
 package struct PeerFrame {
     package static let headerBytes = 28
-    /// A frame is never longer than this; an argument may be 512 MiB, an entry carries a little more.
+    /// The payload limit. An argument may be 512 MiB, and its log entry is a little larger.
     package static let payloadBytesMax = 640 << 20
-    /// Before the handshake nothing longer is believed, so that a stranger can't make a node hold memory.
+    /// The payload limit before the handshake, so that an unauthenticated connection can't make a node hold much memory.
     package static let helloBytesMax = 1024
 
     package var type: PeerFrameType
@@ -68,10 +68,10 @@ package struct PeerFrame {
     package var colour: SnapshotID
     /// Valid as long as the buffer that was decoded.
     package var payload: ByteView
-    /// The whole frame, header included; valid as long.
+    /// The whole frame, including the header. Valid as long as `payload`.
     package var bytes: ByteView
 
-    /// Why bytes are not a frame. Each ends the link: a stream that lost its framing can't be trusted again.
+    /// Why a frame can't be decoded. Each error closes the link, because a stream can't recover from lost framing.
     package enum DecodingError: Error, Equatable, Sendable, CustomStringConvertible {
         case tooLong(length: Int, limit: Int)
         case wrongChecksum
@@ -111,7 +111,7 @@ package struct PeerFrame {
             payload: input.slice(headerBytes, length), bytes: input.slice(0, consumed))
     }
 
-    /// Appends a header with room for length and checksum; returns the frame's offset in `buffer` for `end`.
+    /// Appends a header with placeholders for length and checksum. Returns the frame's offset in `buffer`, to pass to `end`.
     static func begin(_ type: PeerFrameType, group: GroupID, colour: SnapshotID, in buffer: ByteBuffer) -> Int {
         let start = buffer.count
         buffer.append(integer: UInt64(0))
@@ -140,27 +140,28 @@ package struct PeerFrame {
     }
 }
 
-/// First frame on a link: identities and versions, checked before anything else is believed.
+/// The first frame on a link: identities and versions, which are checked before any other frame is accepted.
 package struct PeerHello: Equatable, Sendable {
     /// "CRCL".
     static let magic: UInt32 = 0x4C43_5243
-    /// 2: frames of distributed snapshots, and colours that mean something. 3: releases and memories in hellos, signs of life.
-    /// 4: members come and go, and releases that know different versions of the cluster speak with each other.
+    /// Version 2 added snapshot frames and colours. Version 3 added the release and `PeerMemory` to the hello, and keepalives.
+    /// Version 4 added membership changes, and links between releases that support different cluster versions.
     ///
-    /// From 4 on a newer version only appends to what the older one says, and sends nothing else to a node of an older one than that knows.
+    /// Since version 4, a newer version may only append fields, and must not send an older peer anything else that the peer does
+    /// not know.
     package static let protocolVersion: UInt32 = 4
-    /// The oldest that is understood.
+    /// The oldest supported version.
     package static let protocolVersionMin: UInt32 = 4
 
     package var version: UInt32
     package var clusterID: ClusterID
     package var sender: NodeID
-    /// Whom the sender believes to speak to.
+    /// The node that the sender expects at the other end.
     package var receiver: NodeID
     package var incarnation: Incarnation
-    /// What the sender runs.
+    /// The sender's release.
     package var release: Release
-    /// What the sender remembers of the receiver.
+    /// The receiver's last state as known to the sender.
     package var memory: PeerMemory
     /// The last entry of the sender's log.
     package var lastIndex: LogIndex
@@ -203,7 +204,8 @@ package struct PeerHello: Equatable, Sendable {
         PeerFrame.end(start, in: buffer)
     }
 
-    /// The hello in a frame's payload; nil when it is not one. Of a version that is too old only what all have in common is read: it is refused.
+    /// Decodes a hello; nil if the payload is not one. For a version that is too old, reads only the fields that all versions
+    /// share, because that hello will be refused.
     package init?(payload: ByteView) {
         var reader = ByteReader(payload)
         guard let magic = reader.integer(UInt32.self), magic == PeerHello.magic,

@@ -1,34 +1,34 @@
 import Base
 import Storage
 
-/// One connection to another node: two channels, one in each direction, of one incarnation of the connection.
+/// One connection to another node. It carries two channels, one in each direction; a reconnection makes a new link.
 final class PeerLink {
     let id: PeerLinkID
     /// Whether this node dialled.
     let isDialled: Bool
-    /// Where it leads or came from, for the operator.
+    /// The remote address, for log messages.
     let address: String
     let openedAt: Instant
     /// Bytes that are not yet a whole frame.
     let input = ByteBuffer(capacity: 4096)
-    /// Frames on their way out. The driver consumes from it.
+    /// Unsent frames. The driver consumes from this buffer.
     let output = ByteBuffer(capacity: 1 << 16)
     /// The other side, known for a dialled link at once and for an accepted one after its hello.
     var peer: NodeID?
-    /// Who the other side has proven to be, where that is demanded: its hello has to say the same.
+    /// The peer's authenticated identity, if authentication is enabled. Its hello must name the same node.
     var proven: (node: NodeID, by: PeerProof)?
-    /// Whether the other side's hello was accepted: nothing else is believed before.
+    /// Whether the peer's hello was accepted. No other frame is accepted before that.
     var isOpen = false
     var isListedForOutput = false
-    /// When a piece of a frame last counted as a heartbeat.
+    /// When a partly received frame last counted as a heartbeat.
     var partialFrameHeartbeatAt = Instant(nanoseconds: 0)
-    /// When bytes came last.
+    /// When bytes last arrived.
     var heardAt: Instant
-    /// What the other side's monotonic clock showed in its last sign of life, and when that came.
+    /// The peer's monotonic time in its last keepalive, and when that keepalive arrived.
     var peerInstant: (told: Instant, heardAt: Instant)?
-    /// The other side has said more than hello.
+    /// The peer has sent a frame after its hello.
     var hasSpoken = false
-    /// Refused: nothing more is read, and the driver closes it when it has sent why.
+    /// The peer was refused. Nothing more is read, and the driver closes the link after sending the reason.
     var isClosing = false
 
     init(id: PeerLinkID, isDialled: Bool, address: String, peer: NodeID?, openedAt: Instant) {

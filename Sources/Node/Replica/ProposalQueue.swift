@@ -2,12 +2,12 @@ import Base
 import Database
 import RESP
 
-/// A node's own commands on their way through the log, in the order of their dense numbers (docs/design.md, section 5).
+/// This node's commands that are not yet applied, numbered consecutively (docs/design.md, section 5).
 ///
-/// Commands gather in the open batch; `seal` closes it. A sealed batch stays until it is seen applied, so that it can be
-/// proposed again, in order, after a change of leader: the state machine executes each number once.
+/// Commands are added to the open batch, and `seal` closes it. A sealed batch stays until it is applied, so that it can be
+/// proposed again, in order, after a leader change. This is safe because the state machine executes each number once.
 struct ProposalQueue {
-    /// A sealed run of commands: one batch of a log entry.
+    /// A sealed sequence of commands. A log entry holds one or more batches.
     struct Batch {
         let firstNumber: UInt64
         let count: Int
@@ -19,7 +19,7 @@ struct ProposalQueue {
     let owner: NodeID
     let incarnation: Incarnation
     private(set) var batches = RingBuffer<Batch>()
-    /// For each sealed batch that is not seen applied: its last command, and when it was taken.
+    /// For each sealed batch: the number of its last command, and when its commands were dispatched.
     private var takenAt = RingBuffer<(last: UInt64, at: Instant)>()
     /// Bytes of the sealed batches.
     private(set) var batchBytes = 0
@@ -30,11 +30,11 @@ struct ProposalQueue {
     private let header = ByteBuffer(capacity: 64)
     /// Number of the next command.
     private(set) var nextNumber: UInt64 = 1
-    /// Everything up to here is proposed under the present leader.
+    /// Commands up to this number were sent to the current leader.
     private(set) var sentThrough: UInt64 = 0
-    /// Everything up to here is applied.
+    /// Commands up to this number are applied.
     private(set) var appliedThrough: UInt64 = 0
-    /// Everything up to here is proposed however much is with the leader: nothing is applied before.
+    /// Commands up to this number are sent even if the window is full, because nothing can be applied until they arrive.
     private var urgentThrough: UInt64 = 0
 
     init(owner: NodeID, incarnation: Incarnation) {
@@ -56,7 +56,7 @@ struct ProposalQueue {
         return nextNumber - 1
     }
 
-    /// Closes the open batch, if there is anything in it, in the turn in which its commands were taken.
+    /// Closes the open batch unless it is empty. Call it in the turn in which the batch's commands were dispatched.
     mutating func seal(now: Instant) {
         if openCount == 0 { return }
         let first = nextNumber - UInt64(openCount)
@@ -79,16 +79,16 @@ struct ProposalQueue {
         openCount = 0
     }
 
-    /// When the command of a number was taken. Asked for in order of the numbers; nil for one that was asked for before.
+    /// When command `number` was dispatched. Call it with ascending numbers, because it discards the times of earlier batches.
     mutating func takenAt(_ number: UInt64) -> Instant? {
         while let batch = takenAt.first, batch.last < number { _ = takenAt.popFirst() }
         return takenAt.first?.at
     }
 
-    /// Batches that the present leader has not been given, oldest first, as long as no more than `windowBytes` (or one batch)
-    /// are with it.
+    /// Passes the batches that the current leader has not been sent to `body`, oldest first. Stops before more than `windowBytes`
+    /// would be in flight, but always allows one batch.
     ///
-    /// Those that are urgent go all the same.
+    /// Urgent batches (`hurry`) ignore the window.
     mutating func takeUnsent(windowBytes: Int, _ body: (Batch) -> Void) {
         if sentThrough + 1 == nextNumber - UInt64(openCount) { return }
         var bytes = 0
@@ -102,10 +102,10 @@ struct ProposalQueue {
         }
     }
 
-    /// What was gathered until now waits for no room with the leader.
+    /// Lets all commands added so far bypass the window of `takeUnsent`.
     mutating func hurry() { urgentThrough = nextNumber - 1 }
 
-    /// The leader, its term or the way to it changed: everything not yet applied is proposed again.
+    /// Call when the leader, its term or the link to it has changed. Every command that is not yet applied is proposed again.
     mutating func leaderChanged() {
         sentThrough = appliedThrough
     }
@@ -114,7 +114,7 @@ struct ProposalQueue {
     mutating func applied(through number: UInt64) {
         check(number >= appliedThrough && number < nextNumber, "only numbers that were given out are applied")
         appliedThrough = number
-        // What an earlier leader still brought through need not be given to the present one.
+        // Commands that an earlier leader committed need not be sent to the current one.
         sentThrough = max(sentThrough, number)
         while let batch = batches.first, batch.lastNumber <= number {
             batchBytes -= batch.bytes.count
@@ -125,7 +125,7 @@ struct ProposalQueue {
 }
 
 extension ProposalQueue {
-    /// The connections that have commands among the first that are not seen applied, up to `number`; ascending, each once.
+    /// The connections that have unapplied commands numbered up to `number`; ascending, without duplicates.
     func connections(through number: UInt64) -> [UInt64] {
         var found: Set<UInt64> = []
         let arguments = Arguments()

@@ -2,17 +2,17 @@ import Base
 import Consensus
 import RESP
 
-/// Reads of this node's clients on their way to a read index (thesis, section 6.4). All reads of a turn share one
-/// request; requests wait for their grant and then for the state machine to reach its index.
+/// Reads of this node's clients that wait for a read index (thesis, section 6.4). All reads of a turn share one request. A batch
+/// waits first for the leader to grant an index, then for the state machine to reach that index.
 struct ReadQueue {
-    /// One command that only reads.
+    /// One read-only command.
     struct Read {
         let connection: ConnectionID
         let database: Int
-        /// Where its arguments lie in the batch's bytes: offset of the first item byte and number of arguments.
+        /// The offset of its first argument in the batch's `bytes`.
         let offset: Int
         let argumentCount: Int
-        /// It was refused, and only keeps the place of its error among postponed reads.
+        /// The read was rejected. It only holds the position of its error reply among postponed reads.
         var isRefused: Bool { argumentCount == 0 }
     }
 
@@ -21,22 +21,23 @@ struct ReadQueue {
         var reads: [Read] = []
         /// Encoded arguments: for each its length as a variable integer, then its bytes.
         let bytes = ByteBuffer(capacity: 1 << 12)
-        /// Its place among all batches: they are answered in this order, whatever becomes of their requests.
+        /// The batch's sequence number. Batches are answered in this order, even if their requests are granted out of order or
+        /// retried.
         var number: UInt64 = 0
-        /// Number of the present request.
+        /// The id of the current read index request.
         var id: UInt64 = 0
-        /// When the first one came, to refuse it while there is no leader.
+        /// When the first read arrived. Used to reject the batch if there is no leader for too long.
         var since = Instant(nanoseconds: 0)
         /// Set by the grant.
         var index: LogIndex?
         var wall = WallTime(microseconds: 0)
-        /// Called when a read would be served; such a batch has no reads.
+        /// For a batch without reads: called at the point where a read would be served.
         var probe: (() -> Void)?
-        /// Connections that wait for the present users (`Authenticator`).
+        /// Connections that wait for this node's copy of the users to be current (`Authenticator`).
         var logins: [ConnectionID] = []
-        /// How many are served already.
+        /// The number of reads that are already served.
         var served = 0
-        /// The error for those that are refused.
+        /// The error reply for rejected reads.
         var refusal = ""
 
         /// Adds a read.
@@ -69,7 +70,7 @@ struct ReadQueue {
     var requested: [Batch] = []
     /// Granted at an index that is not applied yet, in the order of their numbers.
     private(set) var granted: [Batch] = []
-    /// Failed, to be asked again as soon as a leader is known; in the order of their numbers.
+    /// Batches whose request failed, in the order of their numbers. They are retried as soon as a leader is known.
     private(set) var failed: [Batch] = []
     private var pool: [Batch] = []
     private var lastNumber: UInt64 = 0
@@ -86,7 +87,7 @@ struct ReadQueue {
         return batch
     }
 
-    /// A batch without reads.
+    /// Makes a batch without reads, which calls `confirmed` when a read would be served.
     mutating func probing(_ confirmed: @escaping () -> Void, now: Instant) -> Batch {
         let batch = pool.popLast() ?? Batch()
         batch.since = now
@@ -96,7 +97,7 @@ struct ReadQueue {
         return batch
     }
 
-    /// A number for a request; it never comes again in this run.
+    /// A request id that is unique within this incarnation.
     mutating func nextID() -> UInt64 {
         lastID += 1
         return lastID
@@ -110,15 +111,15 @@ struct ReadQueue {
         batches.insert(batch, at: place)
     }
 
-    /// Those that failed, which are about to be requested again.
+    /// Removes and returns the failed batches, so that they can be requested again.
     mutating func takeFailed() -> [Batch] {
         if failed.isEmpty { return [] }
         defer { failed.removeAll() }
         return failed
     }
 
-    /// The oldest batch that is granted, where none before it waits for its grant: clients that do not wait for replies have reads in several, and
-    /// get their replies in order.
+    /// The oldest granted batch; nil if an earlier batch still waits for its grant. A pipelining client has reads in several
+    /// batches and must get its replies in order.
     var next: Batch? {
         guard let first = granted.first else { return nil }
         if let waiting = failed.first, waiting.number < first.number { return nil }
@@ -127,13 +128,14 @@ struct ReadQueue {
         return nil
     }
 
-    /// `next` was answered.
+    /// Call when `next` has been answered.
     mutating func removeNext() {
         check(next != nil, "only the next batch is answered")
         granted.removeFirst()
     }
 
-    /// The oldest batch of all, where it or one behind it failed and is overdue: who is refused is refused in order, too.
+    /// If a failed batch is overdue, removes and returns the oldest failed or granted batch, so that errors are also sent in
+    /// order.
     mutating func takeOverdue(_ isOverdue: (Batch) -> Bool) -> Batch? {
         guard let last = failed.last(where: isOverdue) else { return nil }
         if let first = granted.first, first.number < last.number, first.number < failed[0].number { return granted.removeFirst() }
@@ -151,6 +153,6 @@ struct ReadQueue {
         if pool.count < 8 { pool.append(batch) }
     }
 
-    /// Whether no read waits for anything.
+    /// Whether no read is pending.
     var isEmpty: Bool { gathering == nil && requested.isEmpty && granted.isEmpty && failed.isEmpty }
 }

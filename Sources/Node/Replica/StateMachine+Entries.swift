@@ -4,7 +4,8 @@ import Database
 import RESP
 
 extension StateMachine {
-    /// Looks for orders to a script that awaits one, in those of the committed entries that it has not seen; false where there are no such.
+    /// If a script is waiting for an order (`ScriptOrders`), looks for one in the committed entries that were not scanned yet.
+    /// Returns whether it scanned any new entry.
     @discardableResult package func hearOrders(among entries: some Sequence<Entry>) -> Bool {
         if !awaitsOrder { return false }
         let before = ordersHeardThrough
@@ -16,7 +17,8 @@ extension StateMachine {
         return ordersHeardThrough > before
     }
 
-    /// Applies the last entries that there are, for a restoration. No more orders come to a script than those have.
+    /// Applies the final entries of a log, for a restore. A script gets only the orders in these entries, and then runs to its
+    /// end.
     package func apply(_ entries: [Entry]) {
         let nobody = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
         for (place, entry) in entries.enumerated() {
@@ -29,10 +31,10 @@ extension StateMachine {
         }
     }
 
-    /// Applies a committed entry where nobody waits for replies: at a start, or in a check.
+    /// Applies a committed entry when no client waits for replies: at start-up, or in a check.
     ///
-    /// - Parameter nobody: a writer that discards.
-    /// - Returns: false where a script is suspended: the same entry is to be given again.
+    /// - Parameter nobody: a writer that discards its replies.
+    /// - Returns: false if a script is suspended. The caller must then pass the same entry again.
     @discardableResult package func apply(_ entry: Entry, replies nobody: ReplyWriter, marker: ApplyMarker? = nil) -> Bool {
         apply(entry, marker: marker, goingOn: { goOn(payload: $0) }) {
             execute(reply: nobody)
@@ -40,20 +42,20 @@ extension StateMachine {
         }
     }
 
-    /// The one loop that applies an entry, or goes on with it behind a suspended script.
+    /// The only loop that applies an entry, or resumes it after a suspended script.
     ///
     /// - Parameters:
-    ///   - marker: notes the entry, in case the process dies in it.
-    ///   - goingOn: lets the suspended item go on, with the entry's payload.
-    ///   - carryOut: executes the current item; false to stop for good.
-    /// - Returns: whether the entry is applied.
+    ///   - marker: records the entry's index, in case the process crashes while applying it.
+    ///   - goingOn: resumes the suspended item, given the entry's payload.
+    ///   - carryOut: executes the current item; returns false to stop permanently.
+    /// - Returns: whether the entry is completely applied.
     @inline(__always)
     func apply(_ entry: Entry, marker: ApplyMarker?, goingOn: (ByteView) -> Void, carryOut: () -> Bool) -> Bool {
         guard entry.kind == .command else {
             applyEmpty(index: entry.index, term: entry.term)
             return true
         }
-        // The same marker, if a process has died in this entry before.
+        // Non-nil if an earlier process crashed while applying this entry.
         let suspect = marker?.enter(entry.index) == true ? marker : nil
         defer { marker?.leave() }
         return entry.payload.withView { payload in

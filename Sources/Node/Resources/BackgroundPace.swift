@@ -1,27 +1,28 @@
 import Base
 
-/// How fast a node encodes its state for its disk, file by file: state files, and parts of distributed snapshots (docs/design.md, 7.6: nothing stops).
+/// Limits how fast a node encodes each state file or snapshot part, so that clients are still served (docs/design.md, 7.6).
 ///
-/// While there is work for clients, each file goes on at a rate, so that neither the processor nor the disk is taken from them: a log write that waits
-/// behind a state on its way to the same disk is a client that waits. When there has been none for a while, as fast as can be. In between the rate grows
-/// with the pause: a short one is often that of another node which waits for a processor, and would wait longer if this one took them all.
+/// While the node serves clients, each file is rate-limited to leave them CPU and disk: a log write that queues behind a state
+/// file delays a client. Once the node has been idle for a while, there is no limit. In between, the rate grows with the idle
+/// time, because a short pause often means that another node is waiting for a CPU, and encoding at full speed would delay it
+/// further.
 struct BackgroundPace {
-    /// So long after work for clients there is none to be expected.
+    /// The node counts as idle after this long without client work.
     static let calmAfter = Nanoseconds.milliseconds(50)
-    /// The rate is doubled for every such part of a pause.
+    /// The rate doubles each time the idle time grows by this much.
     static let doublesAfter = Nanoseconds.milliseconds(10)
-    /// Bytes that are worth a slice.
+    /// The smallest slice worth encoding, in bytes.
     static let leastBytes = 4096
-    /// A state of any size is encoded within about so many seconds, if the machine can do it.
+    /// The rate is raised so that a state of any size is encoded in about this many seconds, if the machine is fast enough.
     static let secondsMax = 60
 
     private let options: StateFileOptions
     private var workedAt: Instant?
     private var filledAt = Instant(nanoseconds: 0)
-    /// Bytes, and fractions of one.
+    /// The bytes that may be encoded now, as in a token bucket.
     private var allowance = 0.0
     private(set) var isBusy = false
-    /// Bytes a second while there is work.
+    /// Bytes per second while the node serves clients.
     private var rate: Int
 
     init(_ options: StateFileOptions) {
@@ -29,20 +30,20 @@ struct BackgroundPace {
         rate = options.busyBytesPerSecond
     }
 
-    /// A state of about so many bytes is encoded from now on.
+    /// Sets the rate for a state of about `stateBytes`.
     mutating func begin(stateBytes: Int) { rate = rate(stateBytes) }
 
     private func rate(_ stateBytes: Int) -> Int { max(options.busyBytesPerSecond, stateBytes / BackgroundPace.secondsMax) }
 
-    /// How long a state of about so many bytes takes while there is work, if the machine can do it.
+    /// How long encoding about `stateBytes` takes while the node serves clients, if the machine is fast enough.
     func duration(stateBytes: Int) -> Nanoseconds {
         Nanoseconds(UInt64(Double(stateBytes) / Double(rate(stateBytes)) * 1e9))
     }
 
-    /// The turn that ends had something to do for clients.
+    /// Call at the end of a turn that did work for clients.
     mutating func noteWork(_ now: Instant) { workedAt = now }
 
-    /// Bytes that each file may go on by in the turn that ends; 0 for none.
+    /// The bytes that each file may encode in this turn; 0 for none.
     mutating func slice(now: Instant) -> Int {
         let pause = workedAt.map { now > $0 ? now - $0 : Nanoseconds(0) } ?? BackgroundPace.calmAfter
         isBusy = pause < BackgroundPace.calmAfter
@@ -51,7 +52,7 @@ struct BackgroundPace {
         guard isBusy else { return options.idleTurnBytes }
         let factor = 1 << Int(pause.rawValue / BackgroundPace.doublesAfter.rawValue)
         let most = max(options.busyTurnBytes, min(options.busyTurnBytes * factor, options.idleTurnBytes))
-        // A second's worth is more than a slice in any case.
+        // Capping the elapsed time at one second loses nothing, because one second already earns more than a slice.
         let earned = Double(rate * factor) * Double(min(elapsed, 1_000_000_000)) / 1e9
         allowance = min(Double(most), allowance + earned)
         let bytes = Int(allowance)
@@ -61,6 +62,6 @@ struct BackgroundPace {
         return bytes
     }
 
-    /// When the next slice is due, though nothing happens.
+    /// When the next slice is due if no event comes first.
     var nextSlice: Instant { isBusy ? filledAt + .microseconds(500) : filledAt }
 }

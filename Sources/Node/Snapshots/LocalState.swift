@@ -4,8 +4,8 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// What a node records of its group for a distributed snapshot, in one step (docs/design.md, 7.5): all but the database, which has a record of its
-/// own, and the clients, whose commands are in `proposals` as far as they are on their way.
+/// What a node records of its group for a distributed snapshot, in one step (docs/design.md, 7.5). It excludes the database,
+/// which has its own point-in-time view, and the clients, whose in-flight commands are summarised in `proposals`.
 package struct LocalState: Equatable, Sendable {
     package var run: NodeRun
     package var group: GroupID
@@ -17,7 +17,7 @@ package struct LocalState: Equatable, Sendable {
     package var vote: NodeID?
     package var role: Role
     package var leader: NodeID?
-    /// What the log begins after.
+    /// The log holds the entries after this one.
     package var baseIndex: LogIndex
     package var baseTerm: Term
     package var lastIndex: LogIndex
@@ -29,16 +29,16 @@ package struct LocalState: Equatable, Sendable {
     package var appliedTerm: Term
     /// The entries above `appliedIndex`.
     package var tail: [Consensus.Entry]
-    /// Of a leader: what it knows of each other member.
+    /// On a leader: the replication progress of each other member.
     package var progress: [PeerProgress]
 
     // The state machine.
     /// The largest time applied.
     package var time: WallTime
-    /// How far the commands of each member's run are applied, by member.
+    /// For each member, the last applied command of its incarnation.
     package var sessions: [SessionState]
 
-    // Commands of this node's clients on their way.
+    // In-flight commands of this node's clients.
     package var proposals: ProposalState
 
     package struct PeerProgress: Equatable, Sendable {
@@ -55,9 +55,9 @@ package struct LocalState: Equatable, Sendable {
     }
 
     package struct ProposalState: Equatable, Sendable {
-        /// Number of the next command of this run.
+        /// The number of this incarnation's next command.
         package var nextNumber: UInt64
-        /// What the present leader was given, and what is applied.
+        /// The last command sent to the current leader, and the last one applied.
         package var sentThrough: UInt64
         package var appliedThrough: UInt64
         package var waitingBytes: UInt64
@@ -110,7 +110,7 @@ extension LocalState {
         }
     }
 
-    /// Takes note of what was applied since, of what was committed then.
+    /// Updates the state for entries that were committed when it was recorded and have been applied since.
     mutating func advance(to replica: Replica) {
         let machine = replica.machine
         check(machine.appliedIndex >= appliedIndex && machine.appliedIndex <= commitIndex, "what was committed is applied")
@@ -119,7 +119,7 @@ extension LocalState {
         sessions = LocalState.sessions(of: replica)
     }
 
-    // MARK: bytes
+    // MARK: encoding
 
     /// "CRLS".
     static let magic: UInt32 = 0x534C_5243
@@ -132,20 +132,21 @@ extension LocalState {
         check(isComplete, "without a limit a state is encoded in one step")
     }
 
-    /// Encodes a state slice by slice: the entries that are not applied can be many megabytes.
+    /// Encodes a state in slices, because the unapplied entries can be many megabytes.
     package struct Encoder {
         private var state: LocalState
         private var hasFacts = false
-        /// The entry that is encoded next, and how much of its payload is.
+        /// The next entry to encode, and how much of its payload is already encoded.
         private var position = 0
         private var offset = 0
 
         package init(_ state: LocalState) { self.state = state }
 
-        /// Appends the next slice: the facts are one, then about `budgetBytes` of entries at a time. What is encoded is let go of as it goes, so that
-        /// not all of it is freed in one step. The slices together are what `LocalState.encode` gives.
+        /// Appends the next slice: first all fields except the entries, then about `budgetBytes` of entries at a time. Each
+        /// payload is freed once it is encoded, to spread the cost of freeing. Together the slices equal the output of
+        /// `LocalState.encode`.
         ///
-        /// - Returns: whether that was all.
+        /// - Returns: whether the encoding is complete.
         package mutating func encode(into buffer: ByteBuffer, budgetBytes: Int) -> Bool {
             check(budgetBytes > 0, "a slice has a budget")
             let start = buffer.count
@@ -177,7 +178,7 @@ extension LocalState {
         }
     }
 
-    /// Appends everything but the tail's entries, and last how many those are.
+    /// Appends everything except the tail's entries, ending with their count.
     private func encodeFacts(into buffer: ByteBuffer) {
         buffer.append(integer: LocalState.magic)
         buffer.append(integer: LocalState.version)
@@ -217,7 +218,7 @@ extension LocalState {
         buffer.append(integer: UInt32(tail.count))
     }
 
-    /// A state from its bytes, which need not be trusted; nil when they are not one.
+    /// Decodes a state from untrusted bytes; nil if they are malformed.
     package init?(decoding bytes: ByteView) {
         var reader = ByteReader(bytes)
         guard reader.integer(UInt32.self) == LocalState.magic, reader.integer(UInt32.self) == LocalState.version,
@@ -255,7 +256,7 @@ extension LocalState {
         self.tail = tail
     }
 
-    /// The elements of a list of at least `size` bytes each; nil when there are fewer bytes than the count says.
+    /// Decodes a list whose elements take at least `size` bytes each; nil if the remaining bytes are too few for its count.
     private static func list<Element>(
         _ reader: inout ByteReader, size: Int, _ element: (inout ByteReader) -> Element?
     ) -> [Element]? {

@@ -2,25 +2,26 @@ import Base
 import DistributedSnapshot
 import Storage
 
-/// What a node knows of distributed snapshots: its own parts and the manifests of those that it began, in files, and how the others ended.
+/// A node's list of distributed snapshots: their outcomes, the files of its own parts, and the manifests of those that it
+/// initiated.
 final class SnapshotArchive {
     /// One snapshot as this node knows it.
     struct Item {
         let id: SnapshotID
         /// When this node heard of it, by its wall clock.
         let wall: WallTime
-        /// Of this node's part, when it is whole.
+        /// The summary of this node's part, once the part is complete.
         var summary: PartSummary?
-        /// Sizes of the files that are on the disk, in bytes; nil where there is none.
+        /// The sizes of the files on disk, in bytes; nil if the file does not exist.
         var partBytes: Int?
         var manifestBytes: Int?
-        /// There is a manifest that can't be read. It is given to nobody, and goes when the others do.
+        /// The manifest file can't be read. It is never served, and is deleted with the snapshot's other files.
         var hasDamagedManifest = false
-        /// On the initiator.
+        /// Set only on the initiator.
         var manifest: SnapshotManifest?
-        /// Nil: open, or of an earlier run of a node that did not begin it.
+        /// Nil while the snapshot is open, or if it dates from an earlier incarnation and another node initiated it.
         var outcome: SnapshotOutcome?
-        /// Found on the disk.
+        /// Found on disk at start-up.
         var isFromEarlierIncarnation = false
 
         var files: [FileName] {
@@ -31,12 +32,12 @@ final class SnapshotArchive {
         var isOver: Bool { outcome != nil || isFromEarlierIncarnation }
     }
 
-    /// Snapshots that are remembered; the participant's limit on open ones is 64.
+    /// The number of snapshots that are remembered. It exceeds the participant's limit of 64 open ones.
     static let itemsMax = 128
 
     /// Oldest first.
     private(set) var items: [Item] = []
-    /// Files that nobody wants any more.
+    /// Files to delete.
     private(set) var toDiscard: [FileName] = []
     /// The parts that are being written (`SnapshotPartWriter`).
     var jobs: [SnapshotPartJob] = []
@@ -47,7 +48,7 @@ final class SnapshotArchive {
 
     subscript(id: SnapshotID) -> Item? { items.first { $0.id == id } }
 
-    /// What is on the disk at the start of a run. Files are not opened but manifests, which are small.
+    /// Lists the snapshot files on disk at start-up. Only the manifests, which are small, are opened.
     func recover(_ names: [FileName], size: (FileName) -> Int?, manifest: (FileName) -> SnapshotManifest?, now: Now) {
         for name in names.ordered(by: { $0.text < $1.text }) {
             if let unfinished = SnapshotFile.unfinished(name) { toDiscard.append(unfinished) }
@@ -92,14 +93,14 @@ final class SnapshotArchive {
         trim()
     }
 
-    /// The initiator concludes one.
+    /// Stores the manifest of a snapshot that this node initiated.
     func conclude(_ manifest: SnapshotManifest, now: Now) {
         addIfNew(manifest.id, now)
         change(manifest.id) { $0.manifest = manifest }
     }
 
-    /// A snapshot is over. Without an outcome that counts the part has no use. Where the outcome is unknown it may have one: it was reported, and the
-    /// initiator's manifest may count on it.
+    /// Ends a snapshot. The files of an aborted one are deleted. If the outcome is unknown, the part is kept: it was reported,
+    /// and the initiator's manifest may list it.
     func end(_ id: SnapshotID, _ outcome: SnapshotOutcome, now: Now) {
         addIfNew(id, now)
         change(id) { $0.outcome = outcome }
@@ -107,7 +108,7 @@ final class SnapshotArchive {
         trim()
     }
 
-    /// Forgets a snapshot that is over, with its files.
+    /// Forgets a finished snapshot and deletes its files.
     func remove(_ id: SnapshotID) {
         dropFiles(id)
         items.removeAll { $0.id == id }
@@ -148,7 +149,7 @@ final class SnapshotArchive {
         body(&items[index])
     }
 
-    /// Keeps to the limits: drops the files of old ones that are over, then forgets the oldest that are over.
+    /// Enforces the limits: deletes the files of old finished snapshots, then forgets the oldest finished ones.
     private func trim() {
         var kept = 0
         for item in items.reversed() where item.isOver && !item.files.isEmpty {

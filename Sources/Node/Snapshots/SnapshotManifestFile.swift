@@ -4,13 +4,13 @@ import Storage
 
 /// A snapshot's manifest, read from its file.
 package enum SnapshotManifestFile {
-    /// Reads a whole file; its cluster's id is what the parts are to be read with.
+    /// Decodes a whole manifest file. Returns its cluster id too, which is needed to read the parts.
     ///
     /// - Parameters:
-    ///   - file: what messages call it.
-    ///   - cluster: whose it must be; nil for any.
-    ///   - node: whose it must be; nil for any.
-    /// - Throws: `damaged`, `wrongIdentity`, `unsupportedVersion`, naming the file.
+    ///   - file: the file's name in error messages.
+    ///   - cluster: the cluster that it must belong to; nil for any.
+    ///   - node: the node that it must belong to; nil for any.
+    /// - Throws: `damaged`, `wrongIdentity` or `unsupportedVersion`, naming the file.
     package static func read(
         _ bytes: ByteView, file: String, cluster: ClusterID? = nil, node: NodeID? = nil
     ) throws(StorageError) -> (manifest: SnapshotManifest, clusterID: ClusterID) {

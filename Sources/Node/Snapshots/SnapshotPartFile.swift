@@ -3,20 +3,20 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// A node's part of a distributed snapshot, read from its file: for checkers and tools. The file is verified to its last byte while it is read;
-/// what the sections say of each other is verified at its end.
+/// A node's part of a distributed snapshot, read from its file, for checkers and tools. Every byte is verified during reading,
+/// and the sections are checked against each other at the end.
 package struct SnapshotPartFile {
     package let header: StateFileHeader
     package internal(set) var state: LocalState
-    /// The database, as it was at the record.
+    /// The database at the moment of recording.
     package let machine: StateMachine
     package internal(set) var part: SnapshotPart
 
-    /// Takes the bytes of a file in pieces.
+    /// Loads a part file chunk by chunk.
     package struct Loader {
         private var loader: StateFileLoader
 
-        /// - Parameter file: what messages call it.
+        /// - Parameter file: the file's name in error messages.
         package init(file: String, clusterID: ClusterID, nodeID: NodeID?, commands: CommandTable) {
             loader = StateFileLoader(
                 file: file, kind: .snapshotPart, others: [.group, .channels], clusterID: clusterID, nodeID: nodeID,
@@ -28,9 +28,9 @@ package struct SnapshotPartFile {
         /// - Throws: `damaged`, `wrongIdentity`, `unsupportedVersion`, naming the file.
         package mutating func append(_ bytes: ByteView) throws(StorageError) { try loader.load(bytes) }
 
-        /// When all bytes are there.
+        /// Call after the last bytes.
         ///
-        /// - Throws: as `append`; also where the sections contradict each other.
+        /// - Throws: the errors of `append`, also if the sections contradict each other.
         package mutating func finish() throws(StorageError) -> SnapshotPartFile {
             let (header, machine, digest) = try loader.finish()
             return try SnapshotPartFile(
@@ -39,10 +39,10 @@ package struct SnapshotPartFile {
         }
     }
 
-    /// Puts a part together from the sections of its file.
+    /// Assembles a part from the sections of its file.
     ///
-    /// - Parameter digest: of the state, reckoned from what was read.
-    /// - Throws: `damaged` or `unsupportedVersion` where a section can't be read, or they contradict each other.
+    /// - Parameter digest: the state's digest, computed from the bytes that were read.
+    /// - Throws: `damaged` or `unsupportedVersion` if a section can't be read or the sections contradict each other.
     init(
         file: String, _ header: StateFileHeader, state: ByteView, _ machine: StateMachine, digest: Digest, channels: ByteView
     ) throws(StorageError) {

@@ -3,12 +3,12 @@ import Database
 import DistributedSnapshot
 import Storage
 
-/// A node's part of a distributed snapshot on its way to the disk: the group's facts, the database slice by slice, and when the channels have ended,
-/// what was in flight on them.
+/// The progress of writing one part of a distributed snapshot. It writes the `LocalState`, then the database in slices, and
+/// finally, once the channels are recorded, the frames that were in flight on them.
 final class SnapshotPartJob {
     enum Step {
         case state, database, channels
-        /// Everything is given to the disk.
+        /// All writes have been issued.
         case written
     }
 
@@ -18,16 +18,16 @@ final class SnapshotPartJob {
     private var state: LocalState.Encoder?
     var writer: StateFileWriter
     var step = Step.state
-    /// Once the channels have ended.
+    /// Set once all channels are recorded.
     var part: SnapshotPart?
-    /// The content that is written next, and how much of it is.
+    /// The index in `part.contents` to write next, and how much of it is already written.
     var content = 0
     var offset = 0
     var headIsWritten = false
-    /// Operations on their way, and the one that makes it a file.
+    /// The disk operations in flight, and the one that publishes the file.
     var underWay: [UInt64] = []
     var publication: UInt64?
-    /// When it is one: the file on its way back from the disk.
+    /// Set once the file is published: reads it back to verify it.
     var readBack: FileReadBack?
     let scratch = ByteBuffer(capacity: 1 << 16)
 
@@ -88,9 +88,9 @@ final class SnapshotPartJob {
     }
 }
 
-/// A manifest on its way to the disk and back.
+/// A manifest that is being written or read back.
 struct PendingManifest {
-    /// The operations that write it, and the one that makes it a file.
+    /// The disk operations that write the file. `number` is the one that publishes it.
     let steps: [UInt64]
     let number: UInt64
     let manifest: SnapshotManifest
@@ -98,12 +98,12 @@ struct PendingManifest {
     var isPublished = false
 }
 
-/// The names of snapshots' files: the part is `part-`, the manifest `cut-`, each with the id in 16 hexadecimal digits.
+/// Names of snapshot files: `part-` for a part and `cut-` for a manifest, followed by the id in 16 hexadecimal digits.
 package enum SnapshotFile {
     case part(SnapshotID)
     case manifest(SnapshotID)
 
-    /// Snapshots that are over and whose files a node keeps; the oldest go first.
+    /// The number of finished snapshots whose files a node keeps. The oldest are deleted first.
     package static let keptMax = 8
 
     package var name: FileName {
@@ -113,7 +113,7 @@ package enum SnapshotFile {
         }
     }
 
-    /// What a name stands for; nil for other files.
+    /// Parses a file name; nil for other files.
     package init?(_ name: FileName) {
         guard let dash = name.text.firstIndex(of: "-"),
             let number = UInt64(name.text[name.text.index(after: dash)...], radix: 16), number > 0
@@ -128,7 +128,7 @@ package enum SnapshotFile {
         }
     }
 
-    /// Whether `name` is what is left of one that was never finished; then what it would have been.
+    /// If `name` is the temporary file of an unfinished snapshot file, returns the final name that it would have had.
     static func unfinished(_ name: FileName) -> FileName? {
         let suffix = FileName("").temporary.text
         guard name.text.hasSuffix(suffix) else { return nil }

@@ -1,46 +1,46 @@
-/// What CLIENT TRACKING has turned on for a connection.
+/// A connection's CLIENT TRACKING settings.
 final class ClientTracking {
     struct Options: OptionSet {
         let rawValue: UInt8
-        /// It is told of all keys with its prefixes, whether it has read them or not.
+        /// BCAST: the client gets invalidations for all keys with its prefixes, whether or not it has read them.
         static let broadcasts = Options(rawValue: 1)
-        /// Only keys are noted that are read right behind CLIENT CACHING YES.
+        /// OPTIN: only keys read directly after CLIENT CACHING YES are tracked.
         static let optIn = Options(rawValue: 2)
-        /// Keys are not noted that are read right behind CLIENT CACHING NO.
+        /// OPTOUT: keys read directly after CLIENT CACHING NO are not tracked.
         static let optOut = Options(rawValue: 4)
-        /// It is not told of its own changes.
+        /// NOLOOP: the client gets no invalidations for its own writes.
         static let noLoop = Options(rawValue: 8)
     }
 
-    /// CLIENT CACHING is about one command.
+    /// The command to which CLIENT CACHING applies.
     enum Caching {
         case none
-        /// The next command that is taken.
+        /// The next command to be dispatched.
         case next
-        /// The one that was taken last.
+        /// The command that was dispatched last.
         case present
     }
 
     var options: Options = []
-    /// The connection that is told instead; 0 for none.
+    /// The REDIRECT target, which gets the invalidations instead; 0 for none.
     var redirection: UInt64 = 0
-    /// That connection is gone.
+    /// The REDIRECT target has closed.
     var isBroken = false
     var caching = Caching.none
-    /// With `broadcasts`, in order.
+    /// The BCAST prefixes, sorted.
     var prefixes: [[UInt8]] = []
 
-    /// Its letters in CLIENT LIST.
+    /// The tracking flags in CLIENT LIST.
     var marks: String { "t" + (isBroken ? "R" : "") + (options.contains(.broadcasts) ? "B" : "") }
 
-    /// Whether the keys are noted that the present command reads.
+    /// Whether the keys that the current command reads are tracked.
     var notesKeys: Bool {
         if options.contains(.broadcasts) { return false }
         if options.contains(.optIn) { return caching == .present }
         return !options.contains(.optOut) || caching != .present
     }
 
-    /// A command was taken. CLIENT CACHING applies to this one alone.
+    /// Call when a command is dispatched. A preceding CLIENT CACHING applies to that command only.
     func noteCommand() {
         if caching == .next { caching = .present }
     }

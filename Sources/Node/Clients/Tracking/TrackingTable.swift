@@ -1,11 +1,12 @@
 import Base
 import Database
 
-/// Which keys this node's clients have read and may keep: whoever changes one, wherever, the entry of the log comes by here. Not replicated.
+/// The keys that this node's clients have read and may have cached. The table is not replicated: this node applies every log
+/// entry, so it sees each change, whichever node the writer used.
 ///
-/// Keys are told apart by a seeded hash of 64 bits. Where two have the same one, the older goes as if it had changed.
+/// Keys are identified by a seeded 64-bit hash. On a collision, the older key is invalidated as if it had changed.
 struct TrackingTable {
-    /// A key that is forgotten, and the clients that have to hear of it.
+    /// A key that was removed from the table, and the clients that must get an invalidation for it.
     struct Forgotten {
         var key: [UInt8]
         var clients: [UInt64]
@@ -14,15 +15,15 @@ struct TrackingTable {
     private struct Item {
         var key: [UInt8]
         var clients: OrderedSet<UInt64>
-        /// Its place in `order` is the one with this number.
+        /// Identifies the item's current entry in `order`.
         var number: UInt64
     }
 
     private var items: [UInt64: Item] = [:]
-    /// Keys in the order in which they came, those among them that went since.
+    /// Keys in insertion order, including stale entries for keys that were removed since.
     private var order = RingBuffer<(hash: UInt64, number: UInt64)>()
     private var lastNumber: UInt64 = 0
-    /// Pairs of a key and a client.
+    /// The number of (key, client) pairs.
     private(set) var pairCount = 0
     private(set) var keyBytes = 0
     private let seed: UInt64
@@ -31,11 +32,11 @@ struct TrackingTable {
 
     var keyCount: Int { items.count }
 
-    /// Notes that a client has read a key. What is returned had to make room.
+    /// Notes that a client has read a key. Returns the key that it displaced in a hash collision, if any.
     mutating func add(_ key: ByteView, _ client: UInt64) -> Forgotten? {
         let hash = hash(key, seed: seed)
         var displaced: Forgotten?
-        // The item is not bound to a variable: the insertion would copy its clients.
+        // The item is not bound to a variable, because the insertion would then copy its set of clients.
         if let known = items[hash]?.key {
             if known.withView({ $0.equals(key) }) {
                 insert(client, hash)
@@ -56,7 +57,7 @@ struct TrackingTable {
         if items[hash]?.clients.insert(client) == true { pairCount += 1 }
     }
 
-    /// Forgets a key that has changed: who has it, ascending. But `keeper` goes on keeping it, and is not among them.
+    /// Removes a changed key and returns the clients to invalidate, ascending. `keeper` is not returned and stays tracked.
     mutating func changed(_ key: ByteView, keeper: UInt64?) -> [UInt64] {
         if items.isEmpty { return [] }
         let hash = hash(key, seed: seed)
@@ -69,7 +70,7 @@ struct TrackingTable {
         return remove(hash)?.clients ?? []
     }
 
-    /// Forgets the key that came first of all; nil where there is none.
+    /// Removes the oldest key; nil if the table is empty.
     mutating func removeOldest() -> Forgotten? {
         while let (hash, number) = order.popFirst() {
             if items[hash]?.number == number { return remove(hash) }
@@ -97,11 +98,11 @@ struct TrackingTable {
     }
 }
 
-/// Prefixes whose keys some clients are told of (CLIENT TRACKING with BCAST), and what has changed among them since they were last told.
+/// The prefixes of CLIENT TRACKING BCAST clients, and the keys under them that have changed since the last broadcast.
 struct TrackedPrefixes {
     struct Change {
         var key: [UInt8]
-        /// The client that made it; 0 for none.
+        /// The client that changed the key; 0 for none.
         var changer: UInt64
     }
 
@@ -137,7 +138,7 @@ struct TrackedPrefixes {
         }
     }
 
-    /// Whether a client has a prefix.
+    /// Whether a client has registered a prefix.
     func has(_ bytes: [UInt8], _ client: UInt64) -> Bool { positions[bytes].map { all[$0].clients.contains(client) } ?? false }
 
     mutating func changed(_ key: ByteView, by changer: UInt64) {
@@ -147,7 +148,7 @@ struct TrackedPrefixes {
         }
     }
 
-    /// Hands out what has changed: each key once, in order, with who changed it last.
+    /// Passes the changes of each prefix to `body` and clears them. Keys are sorted and appear once, with their last writer.
     mutating func takeChanges(_ body: (Prefix) -> Void) {
         if !hasChanges { return }
         hasChanges = false

@@ -1,13 +1,13 @@
 import Base
 
-/// Replies that are known already and have to leave behind those of commands that are on their way through the log: the +OK of MULTI and the
-/// +QUEUED behind it. So a pipeline does not stop at MULTI.
+/// Replies that are already known but must be sent after those of proposals in flight, such as the +OK of MULTI and the +QUEUED
+/// that follow. This keeps a pipeline from stalling at MULTI.
 final class OwedReplies {
     let bytes = ByteBuffer(capacity: 64)
-    /// Runs of replies, each with the number of the last command of this node that was taken before.
+    /// Groups of replies: the number of this node's last proposal before the group, and the group's size in bytes.
     private var runs = RingBuffer<(behind: UInt64, count: Int)>()
 
-    /// Counts what was appended to `bytes`.
+    /// Notes that `count` bytes were appended to `bytes`, to be sent after proposal `number`.
     func note(_ count: Int, behind number: UInt64) {
         if count == 0 { return }
         if let last = runs.last, last.behind == number {
@@ -18,7 +18,7 @@ final class OwedReplies {
         }
     }
 
-    /// Moves to `output` what was taken before the command of a number.
+    /// Moves the replies that precede proposal `number` to `output`.
     func release(before number: UInt64, to output: ByteBuffer) {
         while let first = runs.first, first.behind < number {
             output.append(bytes.view.slice(0, first.count))

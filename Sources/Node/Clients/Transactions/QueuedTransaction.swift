@@ -2,31 +2,31 @@ import Base
 import Database
 import RESP
 
-/// What a client has sent since MULTI: the words of its commands, as the log's item will have them (`TransactionItem`).
+/// The commands that a client has sent since MULTI, stored in the layout of a log item (`TransactionItem`).
 final class QueuedTransaction {
-    /// The bytes of all words, and at the end the table of the item.
+    /// The bytes of all arguments. `close` appends the item's table.
     let bytes = ByteBuffer(capacity: 1000)
-    /// Where the words lie in them.
+    /// The position of each argument in `bytes`.
     let words = Arguments()
-    /// How many words each command has.
+    /// The number of arguments of each command.
     private let counts = ByteBuffer(capacity: 16)
     private(set) var commands = 0
-    /// A command was refused: EXEC carries out nothing.
+    /// A command was rejected, so EXEC executes nothing.
     private(set) var isFailed = false
-    /// One of the commands changes data, or waits for the end of CLIENT PAUSE as if it did.
+    /// One of the commands is a write, or is treated as one by CLIENT PAUSE.
     private(set) var hasWrites = false
-    /// One of them may make the data grow.
+    /// One of the commands may grow the data set.
     var mayGrow = false
-    /// One of them may change what the connection's next commands mean (SELECT, HELLO, CLIENT).
+    /// One of the commands may change the meaning of the connection's later commands (SELECT, HELLO, CLIENT).
     private(set) var changesConnection = false
-    /// One of them is answered by the node itself; SELECT is not.
+    /// One of the commands is node-local, not counting SELECT.
     var hasLocal = false
-    /// What its commands are expected to reply with, where that is stored data (`WriteSubmitter`); nil: none does.
+    /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
     private(set) var expectedBytes: Int?
 
     /// Adds a command.
     ///
-    /// - Parameter changesNoData: whether it writes nothing though it is of those that may.
+    /// - Parameter changesNoData: true if this call writes nothing, although the command's flags say that it may.
     func append(_ arguments: Arguments, _ command: Command, changesNoData: Bool = false) {
         check(!isFailed, "nothing is kept of a transaction that failed")
         for index in 0..<arguments.count {
@@ -43,7 +43,7 @@ final class QueuedTransaction {
     /// Notes that a command replies with stored data.
     func expect(bytes: Int) { expectedBytes = (expectedBytes ?? 0) + bytes }
 
-    /// Forgets the commands, whose EXEC is refused.
+    /// Discards the commands and makes EXEC fail.
     func fail() {
         isFailed = true
         bytes.removeAll(keeping: 256)
@@ -51,7 +51,7 @@ final class QueuedTransaction {
         counts.removeAll(keeping: 256)
     }
 
-    /// Ends it: afterwards `words` are the item's.
+    /// Completes the transaction. Afterwards `words` holds the arguments of the log item.
     func close(watches: Bool, once id: ByteView?) {
         check(!isFailed, "only a whole transaction is carried out")
         let start = bytes.count

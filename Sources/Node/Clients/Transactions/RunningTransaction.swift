@@ -7,7 +7,7 @@ import RESP
 final class RunningTransaction: TransactionHost {
     private struct State {
         let connection: ClientConnection
-        /// When its EXEC was taken.
+        /// When its EXEC was dispatched.
         let taken: Instant?
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int

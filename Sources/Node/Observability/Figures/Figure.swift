@@ -3,29 +3,29 @@ import Consensus
 import Database
 import Storage
 
-/// A figure that a node tells of itself.
+/// One value that a node reports about itself: an INFO field or a metric.
 ///
-/// Each is written down once, in a `FigureSection`, with what it means. INFO prints them all, KV.STATUS and MEMORY STATS some under names of their
-/// own (`FigureReply`), and docs/reference/figures.md is made from them.
+/// Each is defined once, with its help text, in a `FigureSection`. INFO prints them, KV.STATUS and MEMORY STATS show some under
+/// other names (`FigureReply`), and docs/reference/figures.md is generated from them.
 struct Figure: Sendable {
     enum Kind: String, Sendable {
-        /// Counts what has happened in this run of the node.
+        /// Counts events in this incarnation of the node.
         case counter
-        /// What is now: it may grow and fall.
+        /// A current value that can rise and fall.
         case gauge
-        /// How long something took, each time.
+        /// A distribution of durations.
         case times
         case text
-        /// Always the same: programs read it, and there is nothing behind it here.
+        /// A fixed value. Applications read the field, but the Redis feature that it describes does not exist here.
         case constant
-        /// Several values of each of several things: commands, databases, nodes.
+        /// A table with one row per command, database or node.
         case rows
     }
 
-    /// What a figure is at one moment.
+    /// The value of a figure at one moment.
     enum Value: Sendable {
         case integer(Int64)
-        /// A number without its point, behind which it has so many digits.
+        /// A fixed-point number with `digits` decimal places.
         case decimal(UInt64, digits: Int)
         case ratio(Int, of: Int)
         case text(String)
@@ -33,11 +33,11 @@ struct Figure: Sendable {
         case rows([Row])
     }
 
-    /// What is said of one thing.
+    /// One row of a `rows` figure.
     struct Row: Sendable {
         let name: String
         let columns: [(name: String, value: Value)]
-        /// How long it took each time, where that is what the columns tell of.
+        /// The latency histogram, if the columns describe one.
         let times: DurationHistogram?
 
         init(_ name: String, _ columns: [(name: String, value: Value)], times: DurationHistogram? = nil) {
@@ -47,7 +47,7 @@ struct Figure: Sendable {
         }
     }
 
-    /// Its name in INFO. Of `rows` what stands in front of the name of each.
+    /// Its name in INFO. For `rows`, the prefix of each row's name.
     let name: String
     let kind: Kind
     let help: String
@@ -61,7 +61,7 @@ struct Figure: Sendable {
         Figure(name: name, kind: .gauge, help: help) { .integer(Int64(value($0))) }
     }
 
-    /// A counter or gauge that is no whole number.
+    /// A counter or gauge that is not an integer.
     static func number(_ name: String, _ kind: Kind, _ help: String, _ value: @escaping @Sendable (FigureSource) -> Value)
         -> Figure
     {
@@ -87,7 +87,7 @@ struct Figure: Sendable {
 }
 
 extension Figure.Value {
-    /// The value in one word.
+    /// The value as a single token of text.
     var text: String {
         switch self {
         case .integer(let value): return "\(value)"
@@ -121,10 +121,10 @@ extension Figure {
     }
 }
 
-/// What the figures of one reply are read from.
+/// The source of the values for one reply.
 final class FigureSource {
     let node: NodeView
-    /// Who asks: some addresses depend on it.
+    /// The client that asks. Some addresses depend on it.
     let client: ClientConnection?
     private var knownScripts: ScriptFigures?
 
@@ -145,7 +145,7 @@ final class FigureSource {
     var rates: ActivityMonitor.Rates { node.recorder.rates }
     var others: [NodeView.ServingNode] { client.map { node.otherNodes(for: $0) } ?? [] }
 
-    /// Asked for once: all libraries are looked at.
+    /// Computed once per reply, because it scans all function libraries.
     var scripts: ScriptFigures {
         if let knownScripts { return knownScripts }
         let figures = machine.scriptFigures

@@ -1,12 +1,12 @@
 import Base
 import RESP
 
-/// Some figures under names of their own, as a reply shows them.
+/// A selection of figures under the names that one command's reply uses.
 struct FigureReply: Sendable {
-    /// Of `rows` the name has a `*` in the place of the row's and column's.
+    /// For `rows`, a `*` in the name stands for the names of the row and column.
     let figures: [(name: String, figure: Figure)]
 
-    /// - Parameter names: the reply's, and those that the figures have in INFO.
+    /// - Parameter names: maps each name in the reply to the figure's name in INFO.
     private init(_ names: KeyValuePairs<String, String>) {
         figures = names.map { ($0.key, FigureSection.figure($0.value)) }
     }
@@ -31,7 +31,7 @@ struct FigureReply: Sendable {
         "fragmentation": "mem_fragmentation_ratio",
     ])
 
-    /// Replies names and values. A text that is empty is left out, with its name.
+    /// Replies with names and values. Fields whose text is empty are omitted.
     func write(_ source: FigureSource, to writer: ReplyWriter) {
         var fields: [(name: String, value: Figure.Value)] = []
         for (name, figure) in figures {

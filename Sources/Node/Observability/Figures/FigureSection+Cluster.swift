@@ -3,7 +3,7 @@ import Consensus
 import Database
 import Storage
 
-// What a node says of its files, of the others, and of its part in the cluster.
+// The INFO sections about a node's files, its peers and its role in the cluster.
 extension FigureSection {
     static let persistence = FigureSection(
         name: "persistence",
@@ -80,7 +80,7 @@ extension FigureSection {
                 }
             },
             .constant("master_failover_state", "no-failover"),
-            // The history that is replicated has the cluster's name; there is none before it and no backlog beside the log.
+            // The replication id is the cluster id. There is no previous id, and no backlog other than the log.
             .text("master_replid", "Cluster ID, padded with 8 zeros.") {
                 "\($0.node.options.clusterID)" + String(repeating: "0", count: 8)
             },
@@ -190,7 +190,7 @@ extension FigureSection {
             .times("reply_hold", "Time that replies are held back during a strict snapshot.") { $0.statistics.holdTime },
         ])
 
-    /// What INFO does not show.
+    /// Figures that INFO does not show.
     static let besides: [Figure] = [
         .gauge("keys", "Keys in all databases.") { source in (0..<16).reduce(0) { $0 + source.machine.keyCount($1) } },
         .gauge("client_buffer_bytes", "Memory used by client input and output buffers, in bytes.") { source in

@@ -1,7 +1,7 @@
 import Base
 import Database
 
-// What Redis's INFO has, as far as it is true here.
+// The sections of Redis's INFO, with the fields that apply here.
 extension FigureSection {
     static let server = FigureSection(
         name: "server",
@@ -182,7 +182,7 @@ extension FigureSection {
     static let modules = FigureSection(name: "modules", figures: [])
     static let cluster = FigureSection(name: "cluster", figures: [.constant("cluster_enabled", "0")])
 
-    /// Tools take who shows it for a Sentinel and nothing else.
+    /// Shown only when asked for by name, because tools treat a server that shows this section as only a Sentinel.
     static let sentinel = FigureSection(
         name: "sentinel", shownBy: .name,
         figures: [
@@ -271,7 +271,7 @@ extension FigureSection {
 }
 
 extension Figure {
-    /// Bytes for people: "1.50K".
+    /// Formats a byte count for people, such as "1.50K".
     static func human(_ bytes: Int) -> String {
         let units = ["B", "K", "M", "G", "T"]
         var value = bytes * 100

@@ -3,13 +3,13 @@ import Base
 /// Figures that INFO shows under one heading.
 struct FigureSection: Sendable {
     let name: String
-    /// Who is shown it.
+    /// When INFO shows the section.
     enum Audience {
-        /// Everybody who asks INFO.
+        /// By default.
         case all
-        /// Who asks for it by name, or by `all` and `everything`.
+        /// When asked for by name, or with `all` or `everything`.
         case request
-        /// Who asks for it by name alone.
+        /// Only when asked for by name.
         case name
     }
 
@@ -24,7 +24,7 @@ struct FigureSection: Sendable {
         commandStatistics, latencyStatistics, sentinel,
     ]
 
-    /// A figure by its name in INFO, or one of those that INFO does not show.
+    /// Looks up a figure by name, including those that INFO does not show.
     static func figure(_ name: String) -> Figure {
         let figure = (all.flatMap(\.figures) + FigureSection.besides).first { $0.name == name }
         check(figure != nil, "a reply shows figures that are written down")

@@ -2,35 +2,35 @@ import Base
 import Database
 import Storage
 
-/// A file that this node has written, on its way back from the disk. Nothing relies on a file before it was read back, decoded whole, and
-/// gave the digest that its record had: neither the log that it makes superfluous, nor the file whose place it takes, nor a snapshot.
+/// Reads back and verifies a file that this node has written. The node relies on a file only after it has been decoded completely
+/// and its digest matches that of the point-in-time view. Until then the node does not compact the log, delete the previous file
+/// or count a snapshot part as stored.
 ///
-/// The state in it is read without being put together, so it takes the memory of its largest element; or put together, where the state
-/// is to be had.
+/// Without `keeps`, the state is decoded but not built, so verifying needs only as much memory as the largest element.
 final class FileReadBack {
     enum Progress {
-        /// Bytes of the file must come.
+        /// More bytes must be read from the disk.
         case waits
         case goesOn
-        /// All of it was read, and every checksum fits.
+        /// The whole file was read, and every checksum matches.
         case whole
     }
 
     let name: FileName
     let byteCount: Int
-    /// A read is on its way.
+    /// A disk read is in flight.
     private(set) var isReading = false
-    /// Why the disk did not give the bytes.
+    /// The error of a failed disk read.
     private var refusal: String?
-    /// Bytes that were asked for.
+    /// Bytes requested so far.
     private(set) var asked = 0
-    /// The file is what was written, and what was written can't be loaded.
+    /// The disk returned what was written, but that content can't be loaded.
     var isContentWrong: Bool { loader.isContentWrong }
     private var loader: StateFileLoader
-    /// Bytes that came and are still to be verified.
+    /// Bytes that were read and are not yet verified.
     private let arrived = ByteBuffer()
 
-    /// - Parameter keeps: whether the state is put together.
+    /// - Parameter keeps: whether to build the state in memory.
     init(
         _ name: FileName, byteCount: Int, kind: StateFileKind = .state, keeps: Bool, options: NodeOptions
     ) {
@@ -42,7 +42,7 @@ final class FileReadBack {
             nodeID: options.id, commands: options.commands, keeps: keeps)
     }
 
-    /// What is to be read next; nil where enough has come, or is on its way.
+    /// The next range to read; nil if a read is in flight, bytes are waiting to be verified, or the whole file was requested.
     func nextPiece(max: Int) -> (offset: Int, count: Int)? {
         if isReading || !arrived.isEmpty || asked == byteCount { return nil }
         return (asked, min(max, byteCount - asked))
@@ -59,18 +59,18 @@ final class FileReadBack {
         arrived.append(bytes)
     }
 
-    /// The disk can't read what it has written.
+    /// Call when a read has failed.
     func refuse(_ reason: String) {
         isReading = false
         refusal = reason
     }
 
-    /// Whether there is something to be decoded, or to be said.
+    /// Whether `advance` has bytes to decode or a result to report.
     var canAdvance: Bool { loader.isInChunk || !arrived.isEmpty || refusal != nil || (asked == byteCount && !isReading) }
 
-    /// Decodes about so many bytes more.
+    /// Decodes about `budgetBytes` more.
     ///
-    /// - Throws: `damaged` and its like, naming the file: it can't be relied on.
+    /// - Throws: `damaged` or a similar error, naming the file. The file must then not be used.
     func advance(budgetBytes: Int) throws(StorageError) -> Progress {
         if let refusal { throw .damaged(file: name.text, offset: loader.received, reason: refusal) }
         var left = budgetBytes
@@ -90,7 +90,7 @@ final class FileReadBack {
     /// The bytes of a section that is not the database.
     func section(_ section: StateFileSection) -> ByteView { loader.section(section) }
 
-    /// What the file holds, when it is whole (`StateFileLoader.finish`).
+    /// The file's contents, once it is completely read (`StateFileLoader.finish`).
     func finish() throws(StorageError) -> (header: StateFileHeader, machine: StateMachine, digest: Digest) { try loader.finish() }
 
     func wrong(_ reason: String) -> StorageError { loader.wrong(reason) }

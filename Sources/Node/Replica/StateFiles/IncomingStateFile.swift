@@ -2,26 +2,27 @@ import Base
 import Consensus
 import Storage
 
-/// A state file of another node on its way here. Its bytes are verified as they come, and written to a file of this node's own, from which
-/// the state is loaded: so what the node goes on with is what its disk has. It outlives the link: on the next one it goes on where it was.
+/// A state file that is being received from another node. Its bytes are verified as they arrive and written to a local file. The
+/// state is then loaded from that file, so the node continues with exactly what is on its disk. If the link breaks, the transfer
+/// resumes on the next one.
 final class IncomingStateFile {
     let from: NodeID
-    /// What the leader said that it covers at least.
+    /// The index that the file covers at least, according to the leader.
     let index: LogIndex
-    /// The file, once its first piece has come.
+    /// The file's id and size, once its first chunk has arrived.
     private(set) var fileID: UInt64 = 0
     private(set) var byteCount = 0
-    /// Bytes that came, in order.
+    /// Bytes received, in order.
     private(set) var received = 0
-    /// Bytes asked for on `link`.
+    /// Bytes requested on `link`.
     var requested = 0
-    /// Where it was asked for last.
+    /// The link of the last request.
     var link: PeerLinkID?
     private(set) var writer: StateFileWriter?
-    /// Operations on their way.
+    /// Disk operations in flight.
     var underWay: [UInt64] = []
     var publication: UInt64?
-    /// When it has its name here: the file on its way back, to be loaded.
+    /// Set once the local file is published: reads it back to load it.
     var readBack: FileReadBack?
     let began: Instant
     private var reader: StateFileReader
@@ -33,14 +34,14 @@ final class IncomingStateFile {
         reader = StateFileReader(file: "the state file of node \(from)", clusterID: clusterID, nodeID: nil)
     }
 
-    /// Everything has come.
+    /// Whether the whole file has arrived.
     var isWhole: Bool { reader.isComplete }
-    /// The last entry in it; nil until its first piece has come.
+    /// The last entry that the file covers; nil until its first chunk has arrived.
     var coveredIndex: LogIndex? { writer?.header.index }
 
-    /// Takes the next piece.
+    /// Takes the next chunk.
     ///
-    /// - Parameter begin: makes the writer for the file's header, or says that the file is not wanted, with the reason.
+    /// - Parameter begin: makes the writer for the file's header, or throws the reason why the file is not wanted.
     func take(
         _ piece: StateFilePiece, _ bytes: ByteView,
         begin: (StateFileHeader) throws(StorageError) -> StateFileWriter
@@ -59,7 +60,7 @@ final class IncomingStateFile {
         if received == byteCount { try reader.finish() }
     }
 
-    /// What is to be written next.
+    /// The next disk operations.
     func takeOperations() -> [DiskOperation.Action] { writer?.takeOperations() ?? [] }
 
     /// The file as it is on this node's disk.

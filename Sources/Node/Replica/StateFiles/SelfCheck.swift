@@ -4,26 +4,25 @@ import Database
 import RESP
 import Storage
 
-/// DEBUG RELOAD: the state is saved as it is now. That file, and what the log has got behind it meanwhile, are read back from this node's disk
-/// and put into a fresh state machine, piece by piece while the node goes on; its digest must be the one that the living state machine
-/// had when the reading began. With NOSAVE the newest file is taken that there is, and more of the log.
+/// DEBUG RELOAD: simulates a restart without stopping the node. The node saves a state file, then reads that file and the log
+/// after it back from disk into a fresh state machine, in slices. The result must have the digest that the live state machine had
+/// when reading began. With NOSAVE, the newest existing file is used, with more of the log.
 ///
-/// It is the restart of the node without the restart: what it finds is damage on disk and every way in which applying the same entries
-/// twice could give two states.
+/// This detects damage on disk, and any nondeterminism in applying entries.
 final class SelfCheck {
     let connection: ConnectionID
-    /// How far to apply, and what must come out.
+    /// The last entry to apply, and the digest expected after it.
     let target: LogIndex
     let expected: Digest
-    /// The state file that it begins with; not removed before it is read.
+    /// The state file to start from. It is not deleted while it is being read.
     let file: StateFile?
     /// Nil until the state file is loaded.
     var machine: StateMachine?
-    /// The state file on its way back; nil when it is loaded.
+    /// Reads the state file; nil once it is loaded.
     var readBack: FileReadBack?
-    /// The read of the log on its way; nil while the log is not durable far enough.
+    /// The log read in flight; nil if there is none, for example while the next entries are not yet durable.
     var reading: UInt64?
-    /// What was read and is not applied yet. What lies behind the target may have orders to a script before it.
+    /// Entries that are read and not yet applied. Entries after the target may hold orders for a script before it.
     private var entries: [Entry] = []
     /// The last entry that was read.
     private(set) var lastRead = LogIndex.zero
@@ -49,7 +48,7 @@ final class SelfCheck {
     /// Whether everything is applied.
     var isAtTarget: Bool { machine?.appliedIndex == target }
 
-    /// Begins with the state of the file.
+    /// Continues with the state that was loaded from the file.
     func begin(_ machine: StateMachine) {
         machine.awaitOrders(afterEach: scriptQuota)
         self.machine = machine
@@ -62,7 +61,7 @@ final class SelfCheck {
         if let last = entries.last { lastRead = last.index }
     }
 
-    /// Applies what was read, until a script has used up its slice; false then.
+    /// Applies the entries read so far. Returns false if a script has used up its slice and must continue in the next turn.
     func apply(scriptSlice: Int) -> Bool {
         guard let machine, let first = entries.first, first.index <= target else { return true }
         machine.scriptSlice = scriptSlice
@@ -74,7 +73,7 @@ final class SelfCheck {
             count += 1
         }
         entries.removeFirst(count)
-        // For a script that waits for an order there is more to be read first.
+        // A script that waits for an order can't continue until more entries are read.
         return !machine.isSuspended || machine.awaitsOrder && machine.ordersHeardThrough >= lastRead
     }
 }

@@ -1,14 +1,14 @@
 import Base
 import Storage
 
-/// "Send me a piece of a state file": the payload of a `stateFileRequest` frame, 28 bytes.
+/// A request for a chunk of a state file: the payload of a `stateFileRequest` frame, 28 bytes.
 package struct StateFileRequest: Equatable {
-    /// The file that was begun; 0 for the newest there is.
+    /// The file being fetched; 0 for the sender's newest.
     var fileID: UInt64
-    /// It has to cover this much.
+    /// The file must cover the log at least through this index.
     var index: LogIndex
     var offset: Int
-    /// Bytes wanted, a multiple of 4096; 0 says that what came of the file was damaged.
+    /// The number of bytes wanted, a multiple of 4096. Zero reports that the received data was damaged.
     var count: Int
 
     package func encode(into buffer: ByteBuffer) {
@@ -25,7 +25,7 @@ package struct StateFileRequest: Equatable {
         self.count = count
     }
 
-    /// Nil when the payload is not one, or asks for what nobody sends.
+    /// Decodes a request; nil if it is malformed or out of range.
     package init?(_ payload: ByteView) {
         var reader = ByteReader(payload)
         guard let fileID = reader.integer(UInt64.self), let index = reader.integer(UInt64.self),
@@ -35,15 +35,15 @@ package struct StateFileRequest: Equatable {
         self.init(fileID: fileID, index: LogIndex(index), offset: Int(offset), count: Int(count))
     }
 
-    /// A piece is no longer: heartbeats pass between the pieces.
+    /// The largest chunk. Chunks are small so that heartbeats can pass between them.
     static let countMax = 1 << 20
 }
 
-/// A piece of a state file: the head of a `stateFilePiece` frame's payload; the bytes follow.
+/// The header of a `stateFilePiece` frame's payload. The chunk's bytes follow it.
 package struct StateFilePiece: Equatable {
-    /// 0 when there is no such file (any more).
+    /// 0 if the file does not exist, or no longer does.
     var fileID: UInt64
-    /// Of the whole file.
+    /// The size of the whole file.
     var byteCount: Int
     var offset: Int
 
@@ -59,7 +59,7 @@ package struct StateFilePiece: Equatable {
         self.offset = offset
     }
 
-    /// Nil when it does not fit the payload.
+    /// Decodes a header; nil if it is truncated or out of range.
     package init?(_ reader: inout ByteReader) {
         guard let fileID = reader.integer(UInt64.self), let byteCount = reader.integer(UInt64.self),
             let offset = reader.integer(UInt64.self), byteCount < 1 << 56, offset <= byteCount
@@ -68,12 +68,12 @@ package struct StateFilePiece: Equatable {
     }
 }
 
-/// A piece that is being read for another node.
+/// A chunk that is being read from disk for a peer.
 struct OutgoingPiece {
     var operation: UInt64
     var link: PeerLinkID
     var file: FileName
     var piece: StateFilePiece
-    /// When it was read before those that were asked for earlier.
+    /// Set once the chunk is read. It waits here until all earlier chunks are sent.
     var bytes: [UInt8]?
 }

@@ -2,23 +2,23 @@ import Base
 import Database
 import Storage
 
-/// A state file, or a node's part of a snapshot, read from its bytes as they come: every chunk is verified, the database put together or only read, the
-/// other sections kept. Whatever reads such a file whole does so with this.
+/// Decodes a state file or a snapshot part from a stream of bytes. It verifies every chunk, builds the database (or only decodes
+/// it), and keeps the other sections as bytes. All code that loads such a file uses this type.
 package struct StateFileLoader {
-    /// The file is what was written, and what was written can't be loaded.
+    /// The file's checksums match, but its content can't be loaded.
     private(set) var isContentWrong = false
     private var reader: StateFileReader
     private let database: StateLoader
-    /// What may be in the file besides the database.
+    /// The sections that the file may contain besides the database.
     private let others: [StateFileSection]
     private var sections: [StateFileSection: ByteBuffer] = [:]
-    /// What is left of the chunk that is being decoded.
+    /// The rest of the chunk that is being decoded.
     private var chunk = ByteView.empty
 
     /// - Parameters:
-    ///   - file: what messages call it.
-    ///   - nodeID: whose it must be; nil for anybody's of the cluster.
-    ///   - keeps: whether the state is put together. If not, it takes the memory of its largest element.
+    ///   - file: the file's name in error messages.
+    ///   - nodeID: the node that the file must belong to; nil for any node of the cluster.
+    ///   - keeps: whether to build the state in memory. If false, loading needs only as much memory as the largest element.
     package init(
         file: String, kind: StateFileKind = .state, others: [StateFileSection] = [], clusterID: ClusterID, nodeID: NodeID?,
         commands: CommandTable, keeps: Bool = true
@@ -29,15 +29,15 @@ package struct StateFileLoader {
     }
 
     var file: String { reader.file }
-    /// Bytes that came in.
+    /// Bytes received so far.
     var received: Int { reader.received }
     var header: StateFileHeader? { reader.header }
     /// Whether some of a chunk is still to be decoded.
     var isInChunk: Bool { !chunk.isEmpty }
 
-    /// Takes the next bytes and decodes all that they make whole.
+    /// Takes the next bytes and decodes as much as possible.
     ///
-    /// - Throws: `damaged`, `wrongIdentity`, `unsupportedVersion`, naming the file.
+    /// - Throws: `damaged`, `wrongIdentity` or `unsupportedVersion`, naming the file.
     package mutating func load(_ bytes: ByteView) throws(StorageError) {
         append(bytes)
         var budget = Int.max
@@ -50,7 +50,7 @@ package struct StateFileLoader {
         reader.append(bytes)
     }
 
-    /// Decodes about so many bytes; false when more must come first.
+    /// Decodes about `budgetBytes`. Returns false if it needs more input.
     mutating func advance(_ budgetBytes: inout Int) throws(StorageError) -> Bool {
         while budgetBytes > 0 {
             if !chunk.isEmpty {
@@ -78,12 +78,12 @@ package struct StateFileLoader {
     /// The bytes of a section that is not the database.
     func section(_ section: StateFileSection) -> ByteView { sections[section]?.view ?? .empty }
 
-    /// To be called when no more bytes come.
+    /// Call at the end of the input.
     ///
-    /// - Throws: `damaged` when the file is not whole.
+    /// - Throws: `damaged` if the file is incomplete.
     func end() throws(StorageError) { try reader.finish() }
 
-    /// What the whole file holds: its header, its state (without keys where those were not kept), and the digest of all of it.
+    /// The file's header, its state (without keys unless `keeps` was set), and the digest of the whole state.
     package mutating func finish() throws(StorageError) -> (header: StateFileHeader, machine: StateMachine, digest: Digest) {
         try end()
         guard let header = reader.header else { throw wrong("it has no header") }
@@ -95,13 +95,13 @@ package struct StateFileLoader {
         return (header, machine, digest)
     }
 
-    /// What was written by a newer release is whole, though it can't be read here.
+    /// A file from a newer release is reported as unsupported, not as damaged.
     private mutating func wrong(_ error: StateFormatError) -> StorageError {
         if case .unknownVersion(let version) = error.reason { return .unsupportedVersion(file: file, version: version) }
         return wrong(error.text)
     }
 
-    /// Notes that the file's content is not what it should be.
+    /// Notes that the file's content is invalid, and returns the error to throw.
     mutating func wrong(_ reason: String) -> StorageError {
         isContentWrong = true
         return .damaged(file: reader.file, offset: reader.offset, reason: reason)

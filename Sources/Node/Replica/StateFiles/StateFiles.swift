@@ -3,22 +3,22 @@ import Consensus
 import Database
 import Storage
 
-/// When state files are written, and how fast. Bytes unless named otherwise.
+/// When state files are written, and how fast. In bytes unless the name says otherwise.
 package struct StateFileOptions: Sendable {
-    /// A new state file is begun when the log behind the newest one has grown by this much, and by as much as that file is long.
+    /// A new state file is started when the log after the newest one exceeds both this and the size of that file.
     package var logBytesMin = 64 << 20
-    /// Log that is kept for nodes that are only a little behind.
+    /// The amount of log that compaction keeps for nodes that lag slightly.
     package var tailBytes = 32 << 20
-    /// State encoded in one turn that has something else to do, and in one that has not.
+    /// The amount of state encoded per turn: in a turn with other work, and in an idle one.
     package var busyTurnBytes = 16 << 10
     package var idleTurnBytes = 128 << 10
-    /// How fast a file is encoded while there is work for clients.
+    /// The encoding rate while the node is serving clients.
     package var busyBytesPerSecond = 8 << 20
-    /// A chunk on disk.
+    /// The size of a chunk on disk.
     package var chunkBytes = StateFileFormat.chunkBytes
-    /// Disk operations on their way for one file.
+    /// The number of disk operations in flight for one file.
     package var operationsMax = 4
-    /// What a node that fetches a state file asks for at a time, a multiple of 4096, and how much it has asked for and not got.
+    /// When fetching a state file: the bytes per request (a multiple of 4096), and the number of outstanding requests.
     package var pieceBytes = 256 << 10
     package var piecesMax = 4
     /// How long to wait after a failure.
@@ -34,11 +34,11 @@ package struct StateFileOptions: Sendable {
     }
 }
 
-/// A state file that is whole and on this node's disk.
+/// A complete state file on this node's disk.
 struct StateFile: Equatable {
     let name: FileName
     let fileID: UInt64
-    /// The last entry in it, with its term.
+    /// The last entry that the file covers, and its term.
     let index: LogIndex
     let term: Term
     let byteCount: Int
@@ -53,17 +53,17 @@ extension StateFile {
     }
 }
 
-/// A state file that this node writes of its own state.
+/// The progress of writing a state file of this node's own state.
 final class StateFileJob {
     let record: StateView
     var writer: StateFileWriter
-    /// Operations on their way.
+    /// Disk operations in flight.
     var underWay: [UInt64] = []
     /// Everything is encoded.
     var isEncoded = false
-    /// The operation that gives it its name.
+    /// The disk operation that gives the file its final name.
     var publication: UInt64?
-    /// When it has that: the file on its way back.
+    /// Set once the file is published: reads it back to verify it.
     var readBack: FileReadBack?
     let scratch = ByteBuffer(capacity: 1 << 16)
     let logMark: Int
