@@ -1,7 +1,7 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
-/// Warnings are errors everywhere: a warning that stays is a warning that nobody reads.
+/// Warnings are errors everywhere, because warnings that stay get ignored.
 ///
 /// The optimizer's code motion passes are off: in Swift 6.3.1 one of them drops assignments to a local struct of several fields
 /// that is filled in a loop (docs/decisions/0003-code-motion.md; `SET key value NX` lost its NX).
@@ -11,7 +11,7 @@ let settings: [SwiftSetting] = [
     .unsafeFlags(
         ["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"],
         .when(configuration: .release)),
-    // What debug builds, and so all tests, do for releases (docs/decisions/0055-release-builds.md).
+    // Release builds skip work that debug builds, and so all tests, already do (docs/decisions/0055-release-builds.md).
     .unsafeFlags(
         [
             "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only",
@@ -19,12 +19,12 @@ let settings: [SwiftSetting] = [
         ], .when(configuration: .release)),
 ]
 
-/// With CORACLE_STATIC=1 (`make archive`) the system's libraries are inside the programs, too.
+/// With CORACLE_STATIC=1 (`make archive`), the system libraries are linked statically too.
 let linking: LinkerSetting =
     Context.environment["CORACLE_STATIC"] == "1"
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
 
-/// For code that runs once for a command line: a quarter of the time to compile (docs/decisions/0058-modules-side-by-side.md).
+/// For command line code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
 
 func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = [], _ own: [SwiftSetting] = []) -> Target
@@ -32,15 +32,15 @@ func library(_ name: String, path: String? = nil, _ dependencies: [Target.Depend
     .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings + own)
 }
 
-/// For a program with one thread: the same object files, linked to the runtime's counting of references without atomic instructions.
+/// For single-threaded programs: links the same object files against the runtime's non-atomic reference counting.
 let oneThread = LinkerSetting.unsafeFlags(
     ["retain", "release", "retain_n", "release_n", "bridgeObjectRetain", "bridgeObjectRelease"].flatMap {
         ["-Xlinker", "--wrap=swift_\($0)", "-Xlinker", "--defsym=__wrap_swift_\($0)=swift_nonatomic_\($0)"]
     }, .when(configuration: .release))
 
 func program(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency], _ own: [LinkerSetting] = []) -> Target {
-    // The programs have the runtime inside: they run where no Swift is installed, and the server's calls to it need no way round
-    // (SET with 50 clients: 1.04).
+    // The Swift runtime is linked statically, so the programs run without a Swift installation and the server calls the runtime
+    // directly (a factor of 1.04 for SET with 50 clients).
     .executableTarget(
         name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings,
         linkerSettings: [linking] + own)
@@ -79,7 +79,7 @@ let package = Package(
         .trait(name: "TLS", description: "Encrypts connections of kvd and kvctl; needs OpenSSL 3."),
     ],
     targets: [
-        // Instructions that Swift has no name for.
+        // CPU instructions that Swift does not expose.
         .systemLibrary(name: "CIntrinsics", path: "Sources/CIntrinsics"),
 
         // Pure modules: no I/O, no clock, no randomness of their own. Dependencies point down only.
@@ -96,10 +96,10 @@ let package = Package(
         library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
         library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
 
-        // Command lines, in the shape of swift-argument-parser.
+        // Command line parsing, with an interface like swift-argument-parser's.
         library("ArgumentParsing"),
 
-        // The only I/O.
+        // The I/O layer and the server. The pure modules above do no I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
         library(
@@ -115,13 +115,13 @@ let package = Package(
                 "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database",
                 "Commands", "Node", "Restoring", "Posix", "Client", "Transfer",
             ], unoptimized),
-        // kvctl starts kvd from the directory that it lies in: the dependency makes `swift run kvctl` build both.
+        // kvctl starts the kvd in its own directory. The dependency makes `swift run kvctl` build both.
         program("kvctl", ["Administration", "kvd"]),
 
-        // Worker processes and ports of the programs that test.
+        // Worker processes and port reservations for the test programs.
         library("Harness", path: "Simulations/Harness"),
 
-        // The same node under a simulated machine.
+        // Runs the real node on simulated machines.
         library(
             "Simulator", path: "Simulations/Simulator",
             ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
@@ -135,19 +135,19 @@ let package = Package(
 
         fuzzer(),
 
-        // The same commands to Coracle and to a real Redis; kvdiff starts the kvd that lies beside it.
+        // Differential testing against a real Redis. kvdiff starts the kvd in its own directory.
         library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
             ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
-        // What applying commands costs by itself; driven by Tests/performance/commands.
+        // Measures the cost of applying commands; driven by Tests/performance/commands.
         program("kvapply", path: "Tests/performance/apply", ["Base", "RESP", "Database", "Commands"]),
-        // A fixed exchange of three nodes and their clients; driven by Tests/performance/instructions.
+        // A fixed workload for three nodes and their clients; driven by Tests/performance/instructions.
         program("kvexchange", path: "Tests/performance/exchange", ["Base", "Consensus", "Storage", "Commands", "Node"]),
-        // A Lua program by itself; driven by Tests/performance/lua.
+        // Runs a standalone Lua program; driven by Tests/performance/lua.
         program("kvlua", path: "Tests/performance/interpreter", ["Base", "Lua"]),
 
-        // Plays and compares the files of Simulations/Scenarios.
+        // Runs the files in Simulations/Scenarios and compares their output.
         library("Scenarios", path: "Tests/Scenarios"),
 
         // The trait `.long`.
@@ -165,21 +165,22 @@ let package = Package(
             "NodeTests",
             ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
         tests("PosixTests", ["Base", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
-        // They run kvsim, too, which `swift test` builds beside them. As a dependency it would bring `oneThread` into tests that have many.
+        // These tests also run kvsim, which `swift test` builds anyway. As a dependency it would link `oneThread` into
+        // multithreaded tests.
         tests(
             "SimulatorTests",
             ["Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Scenarios", "Simulator"]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("KvctlTests", ["ArgumentParsing", "Base", "RESP", "Client", "Transfer", "Administration"]),
-        // With real processes and real peers; needs the programs built beside it.
+        // Tests with real processes and connections. They need the programs in the same build directory.
         tests(
             "ClusterTests",
             [
                 "Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring", "Harness", "kvd",
                 "kvctl",
             ]),
-        // The rules of the house: imports, bans, sizes.
+        // The project's source rules: imports, banned constructs and file sizes.
         tests("LintTests", []),
     ]
 )

@@ -1,11 +1,11 @@
 import Glibc
 
-// Harness: what the programs that test have in common as processes: worker processes of their own program (`WorkerPool`), ports that no other test run
-// takes (`ReservedPort`), and output that is there even when the process stops itself.
+// Harness: process-level support for the test programs. It provides worker processes (`WorkerPool`), ports that no other test run
+// uses (`ReservedPort`), and unbuffered output that survives a failed assertion.
 //
-// It knows nothing of Coracle.
+// It does not depend on any other Coracle module.
 
-/// Writes to standard output at once, without a buffer: what comes next may stop the process.
+/// Writes to standard output without buffering, because the process may crash next.
 package func tell(_ text: String) { write(text, to: STDOUT_FILENO) }
 
 /// Writes to standard error.

@@ -1,14 +1,14 @@
 import Glibc
 
-/// A free port of the loopback interface, reserved for as long as the value lives.
+/// A free loopback port, reserved for the lifetime of this object.
 ///
-/// A port that is merely free now may be taken by a test run beside this one, so each is held by the name of a socket that the
-/// kernel keeps unique and gives up with the process. Choose them below those that the kernel gives to outgoing connections.
+/// A port that is free now could be taken by a concurrent test run. So each port is locked by binding a Unix socket whose name
+/// the kernel keeps unique and releases when the process exits. Choose ports below the kernel's ephemeral range.
 package final class ReservedPort: Sendable {
     package let number: UInt16
     private let lock: Int32
 
-    /// Nil when another test run has it, or a program listens there.
+    /// Returns nil if another test run has reserved the port or a program listens on it.
     package init?(_ number: UInt16) {
         guard let lock = ReservedPort.lock(number) else { return nil }
         guard ReservedPort.isFree(number) else {
@@ -20,12 +20,12 @@ package final class ReservedPort: Sendable {
 
     deinit { close(lock) }
 
-    /// Takes the name that stands for a port.
+    /// Binds the socket name that represents the port.
     private static func lock(_ port: UInt16) -> Int32? {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        // A zero first makes it a name that no file stands for.
+        // A leading zero byte puts the name in the abstract namespace, so no file is created.
         let name = [0] + Array("coracle-test-port-\(port)".utf8)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
         let length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)

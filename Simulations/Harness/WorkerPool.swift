@@ -1,13 +1,13 @@
 import Glibc
 
-/// Processes of this same program that do parts of its work and say in lines how it goes. So a process that stops itself because an invariant does not
-/// hold is one failure, and not the end of the run.
+/// Child processes of the same program that each do part of its work and report in lines of text. A failed assertion then counts
+/// as one failure and does not end the whole run.
 package struct WorkerPool<Assignment> {
-    /// What happened next.
+    /// An event from a worker.
     package enum Event {
         /// A worker has written a line.
         case line(String, by: Int)
-        /// A worker is gone, with this status (of `waitpid`).
+        /// A worker has exited with this `waitpid` status.
         case ended(Assignment, status: Int32, by: Int)
     }
 
@@ -20,15 +20,16 @@ package struct WorkerPool<Assignment> {
     }
 
     private var workers: [Worker] = []
-    /// How many were started.
+    /// The number of workers started so far.
     private var started = 0
     private var events: [Event] = []
 
     package init() {}
 
-    /// Starts a worker. It has this program's arguments, and `variable` alone in its environment: "NAME=what it is to do".
+    /// Starts a worker with this program's arguments. It does not inherit the environment, but gets `variable`
+    /// ("NAME=assignment").
     ///
-    /// - Returns: its number, by which events name it; nil when no process can be started.
+    /// - Returns: the worker's number, as used in events; nil if the process cannot be started.
     package mutating func start(_ assignment: Assignment, _ variable: String) -> Int? {
         guard let (process, output) = WorkerProcess.start(variable) else { return nil }
         started += 1
@@ -47,7 +48,7 @@ package struct WorkerPool<Assignment> {
         return events.removeFirst()
     }
 
-    /// Takes what a worker has written; nothing means that it is gone.
+    /// Reads a worker's output. End of file means that it has exited.
     private mutating func read(_ index: Int) {
         var bytes = [UInt8](repeating: 0, count: 1 << 16)
         let count = Glibc.read(workers[index].output, &bytes, bytes.count)
@@ -65,9 +66,9 @@ package struct WorkerPool<Assignment> {
     }
 }
 
-/// One such process, for who does without a pool.
+/// A single worker process, for callers that need no pool.
 package enum WorkerProcess {
-    /// Starts this program again, with a variable alone in its environment; `output` is where its standard output comes.
+    /// Starts this program again with `variable` instead of the inherited environment. `output` reads its standard output.
     package static func start(_ variable: String) -> (process: pid_t, output: Int32)? {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { return nil }
@@ -77,9 +78,9 @@ package enum WorkerProcess {
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
         posix_spawn_file_actions_addclose(&actions, ends[1])
         var arguments: [UnsafeMutablePointer<CChar>?] = CommandLine.arguments.map { strdup($0) } + [nil]
-        // The backtracer would add minutes to a process that stops itself.
-        // Simulated disks come and go by the megabyte: given back to the system each time, their pages take a twentieth of all time (mallopt(3)).
-        // Small blocks come and go by the hundred, and the quick lists hold seven.
+        // The backtracer would add minutes to a failed assertion. Simulated disks allocate and free megabytes, and returning
+        // those pages to the system each time costs 5% of the run time (mallopt(3)). Small blocks are allocated and freed by the
+        // hundred, but malloc's thread cache holds only seven by default.
         let settings = [
             "SWIFT_BACKTRACE=enable=no", "MALLOC_TRIM_THRESHOLD_=\(64 << 20)", "MALLOC_MMAP_THRESHOLD_=\(4 << 20)",
             "GLIBC_TUNABLES=glibc.malloc.tcache_count=512",
@@ -95,7 +96,7 @@ package enum WorkerProcess {
         return nil
     }
 
-    /// Waits until one that has closed its output is gone; its status.
+    /// Waits for a worker that has closed its output to exit, and returns its status.
     package static func end(_ process: pid_t, _ output: Int32) -> Int32 {
         close(output)
         var status: Int32 = 0
@@ -103,7 +104,7 @@ package enum WorkerProcess {
         return status
     }
 
-    /// Lets it run to its end, whatever it writes; its status.
+    /// Runs a worker to completion, discards its output and returns its status.
     package static func run(_ variable: String) -> Int32? {
         guard let (process, output) = start(variable) else { return nil }
         var bytes = [UInt8](repeating: 0, count: 1 << 16)

@@ -1,11 +1,11 @@
-/// A situation that only trouble leads to, which a build with the trait `Simulation` notes at `meets(name)`.
+/// A code path that only faults lead to. A build with the trait `Simulation` records it at `meets(name)`.
 package struct CoverageMark: Sendable {
     package let name: String
     package let meaning: StaticString
 
     private init(_ name: String, _ meaning: StaticString) { (self.name, self.meaning) = (name, meaning) }
 
-    /// All that the code has.
+    /// All coverage marks in the code.
     package static let all: [CoverageMark] = [
         // Consensus.
         .init("logCutUnderWrites", "Entries are removed while their write is on its way to the disk."),

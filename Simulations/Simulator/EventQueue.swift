@@ -1,17 +1,16 @@
 import Base
 
-/// What is going to happen, in the order in which it happens: by time, and at the same time by the order of scheduling. So
-/// the order is total and the same in every run of a seed.
+/// The pending events, ordered by time and then by insertion. The order is total, so it is the same in every run of a seed.
 ///
-/// A binary heap. Events are never taken out early: who schedules one that may become void gives it the number of the run,
-/// connection or phase that it belongs to and ignores it when that is over.
+/// It is a binary heap, and events are never cancelled. An event that may become obsolete carries the number of its incarnation,
+/// connection or phase, and its handler ignores it if that has ended.
 package struct EventQueue<Event: Sendable>: Sendable {
     private struct Item: Sendable {
         var time: Instant
         var sequence: UInt64
         var event: Event
 
-        /// One number, so that comparing takes no branch.
+        /// A single number, so that comparison needs no branch.
         private var rank: UInt128 { UInt128(time.nanoseconds) << 64 | UInt128(sequence) }
 
         func precedes(_ other: Item) -> Bool {
@@ -25,7 +24,7 @@ package struct EventQueue<Event: Sendable>: Sendable {
 
     package init() {}
 
-    /// Number of events that wait.
+    /// The number of pending events.
     package var count: Int { heap.count }
 
     /// When the next event is due, or nil when there is none.
@@ -44,7 +43,7 @@ package struct EventQueue<Event: Sendable>: Sendable {
         heap[hole] = item
     }
 
-    /// Takes out the next event.
+    /// Removes and returns the next event.
     package mutating func next() -> (time: Instant, sequence: UInt64, event: Event)? {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty { sink(last) }

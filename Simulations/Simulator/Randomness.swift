@@ -1,7 +1,7 @@
 import Base
 
-/// The seed's random sequences, one per purpose: what the network draws does not shift what the clients draw, so a change
-/// in one part disturbs the others as little as possible.
+/// The seed's random sequences, one per purpose. Draws for the network do not shift those for the clients, so a change in one
+/// part disturbs the others as little as possible.
 package struct Randomness: Sendable {
     package enum Purpose: UInt64, Sendable {
         case options = 1, network, disk, clients, faults, machines, entropy, snapshots
@@ -12,7 +12,7 @@ package struct Randomness: Sendable {
     /// - Parameter variant: 0 for the seed's usual sequences.
     package init(seed: UInt64, variant: UInt64 = 0) { self.seed = seed ^ variant &* 0x9E37_79B9_7F4A_7C15 }
 
-    /// The sequence of `purpose`, and of one of its owners by number.
+    /// The generator for `purpose`. `owner` distinguishes machines or clients.
     package func generator(for purpose: Purpose, of owner: Int = 0) -> RandomGenerator {
         var mixer = RandomGenerator(seed: seed)
         let first = mixer.next()
@@ -27,13 +27,13 @@ extension RandomGenerator {
         bounds.lowerBound + next(below: bounds.upperBound - bounds.lowerBound + 1)
     }
 
-    /// A span of time in `bounds`, ends included.
+    /// A duration in `bounds`, ends included.
     mutating func duration(in bounds: ClosedRange<Nanoseconds>) -> Nanoseconds {
         Nanoseconds(number(in: bounds.lowerBound.rawValue...bounds.upperBound.rawValue))
     }
 
-    /// A span of time that is about exponentially distributed, as between independent events. In integers alone, so that
-    /// every platform draws the same: the logarithm to base 2 is the number of leading zeros and a straight line between.
+    /// An approximately exponentially distributed duration, as between independent events. It uses only integers, so every
+    /// platform draws the same value: log2 is the number of leading zeros, with linear interpolation.
     mutating func exponential(mean: Nanoseconds) -> Nanoseconds {
         let bits = next() | 1
         let zeros = UInt64(bits.leadingZeroBitCount)

@@ -1,19 +1,23 @@
-// Simulator: whole nodes in a simulated world, from one seed.
+// Simulator: deterministic simulation of a whole cluster, driven by one seed.
 //
-// Owns the world around the same `Node` that `kvd` runs (disks that lose unsynced writes, streams that break, clocks that drift),
-// the clients, the faults that strike, and the checkers that judge what the nodes promise. Everything that is drawn comes from the
-// seed, and everything happens in one queue of events: the same seed gives the same trace.
+// It runs the same `Node` as `kvd` and supplies everything around it: disks that lose unsynced writes, connections that break,
+// clocks that drift, clients, injected faults, and checkers for Coracle's guarantees. Every random choice comes from the seed and
+// all events go through one queue, so the same seed gives the same trace.
 //
-// It never does I/O and reads no real clock, and it needs nothing compiled differently in the modules that it runs. A checker knows
-// only what a client or an onlooker could know; each has a planted bug (`PlantedFault`) that it must find.
+// It does no I/O and reads no real clock. Some checkers see only what clients see; others inspect the nodes. `PlantedFault` lists
+// deliberate bugs that the checkers must find.
+//
+// Terms: a *turn* is one iteration of a node's event loop. A *state file* is a Raft snapshot. A *snapshot* is a cluster-wide
+// (Chandy-Lamport) snapshot, and its *cut* is the global state that it captures.
 //
 // Where to start reading:
-// - `Simulation` (Run/): one run, its queue and its event loop; `Simulation+Machines` drives a node, as `Server` does; `Simulation+Phases`
-//   says how a run goes; `Simulation+Faults` and `Simulation+Plots` what goes wrong in it. `RunOptions` draws what a run is like.
-// - Machines/ and Network/: disks, clocks, streams.
-// - Clients/: what is sent, and the history of what was seen. Checkers/: who judges it.
-// - Beginnings/: runs that go on from what another run, or a snapshot of a real cluster, left.
-// - Explaining/: what makes a failed run smaller, draws it, and writes its history.
-// - Scenarios/: short histories with a written outcome (`ClusterScenario`).
+// - `Simulation` (Run/): one run, with its event queue and loop. `Simulation+Machines` drives a node as `Server` does, and
+//   `Simulation+Phases` has the phases of a run. `Simulation+Faults` and `Simulation+Plots` inject faults. `RunOptions` draws the
+//   configuration.
+// - Machines/ and Network/: disks, clocks and connections.
+// - Clients/: command generation and the client history. Checkers/: the checks.
+// - Beginnings/: runs that start from another run's state, or from a snapshot of a real cluster.
+// - Explaining/: shrinking a failed run, drawing its timeline and exporting its history.
+// - Scenarios/: short scripted histories with expected output (`ClusterScenario`).
 //
-// docs/internals/simulation.md lists faults and checks.
+// docs/internals/simulation.md lists the faults and checks.

@@ -1,9 +1,9 @@
 import Consensus
 import Base
 
-/// A promise that a run broke: what a checker throws.
+/// A failed check. Checkers throw it.
 package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Which promise.
+    /// The guarantee that was violated.
     package enum Kind: String, Sendable, CaseIterable {
         /// At most one leader in a term (paper, Figure 3).
         case electionSafety
@@ -11,60 +11,61 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case logMatching
         /// A committed entry is in the logs of all leaders of later terms (Figure 3).
         case leaderCompleteness
-        /// What was committed once at an index is what is committed there for ever (state machine safety, Figure 3).
+        /// A committed entry never changes (state machine safety, Figure 3).
         case committedEntryChanged
         /// Nodes that have applied the same log have the same state.
         case stateDigest
-        /// A node's term, commit index and applied index never go back in a run, and what is applied is committed.
+        /// A node's term, commit index and applied index never decrease within an incarnation, and only committed entries are
+        /// applied.
         case progress
-        /// What a node counts as durable, on its own disk or on others, has been there.
+        /// What a node counts as durable, on its own disk or a peer's, was really written there.
         case durability
         /// A vote goes to a log that is at least as up to date, and a leader has the durable votes of a majority of the members.
         case vote
-        /// A read is served from a state that has all that was committed when it came.
+        /// A read sees everything that was committed when it arrived.
         case readIndex
         /// The history of a key has an order that a single machine could have produced (Herlihy and Wing, 1990).
         case linearizability
         /// Every acknowledged increment or append happened once, every one of unknown outcome at most once.
         case exactlyOnce
-        /// A transaction is carried out as a whole, at one moment, and only if what it depends on is as it was.
+        /// A transaction is atomic, and executes only if its watched keys are unchanged.
         case transaction
-        /// Who listens to a channel gets all of its messages, in the order of the log.
+        /// A subscriber gets all messages of its channel, in log order.
         case channel
-        /// Who keeps what it has read is told when that changes.
+        /// A tracking client gets an invalidation when a key that it cached changes.
         case caching
-        /// A change of the users that was acknowledged holds at every node.
+        /// An acknowledged ACL change is in effect on every node.
         case access
-        /// A key with a time to live is gone when its time is over, and only then.
+        /// A key expires when its TTL is over, and not earlier.
         case expiry
-        /// A scan returns what is there from its beginning to its end, and nothing that was gone before (Redis, SCAN).
+        /// A scan returns every element that exists throughout, and none that was removed before it started (Redis, SCAN).
         case scan
-        /// A connection to a node that lives is not dropped.
+        /// A healthy node drops no connection.
         case droppedConnection
-        /// Replies come in the order of the commands and look as they should.
+        /// Replies are well formed and in the order of the commands.
         case reply
         /// After everything has healed, every command is answered within the bound.
         case liveness
-        /// What could be on its way is, and no work is done for nothing.
+        /// A node sends what it could send, and does no unnecessary work.
         case throughput
-        /// Where nothing fails, nobody waits for a timer or for a slow minority.
+        /// Without faults, no reply waits for a timer or for a slow minority.
         case latency
-        /// After everything has healed and the clients are silent, all nodes reach the same state.
+        /// After the faults have healed and the clients have stopped, all nodes reach the same state.
         case convergence
-        /// A node asks its disk only for what the contract allows.
+        /// A node uses its disk only as the contract allows.
         case diskContract
-        /// A node starts from what a crash left, and refuses only what is really damaged.
+        /// A node recovers from any crash, and refuses to start only if its disk is really damaged.
         case recovery
-        /// A distributed snapshot is consistent, exact, and what it says of itself (Chandy and Lamport, 1985).
+        /// A distributed snapshot is consistent and exact, and its manifest is correct (Chandy and Lamport, 1985).
         case cut
-        /// A cluster that is restored from a cut holds what was acknowledged before it, nothing that came later, and goes on from there.
+        /// A restored cluster has every write acknowledged before the cut and none sent after it, and keeps working.
         case restoration
-        /// A node does what the drivers' contract says.
+        /// A node follows the driver contract.
         case driverContract
     }
 
     package var kind: Kind
-    /// What was seen, in words.
+    /// A description of what was observed.
     package var message: String
 
     package init(_ kind: Kind, _ message: String) {
@@ -76,7 +77,7 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
 }
 
 extension Violation {
-    /// Of what holds between the members of a group.
+    /// Converts a violation that a checker in `Consensus` found.
     init(_ violation: InvariantViolation) {
         let kind: Kind =
             switch violation.kind {

@@ -4,17 +4,17 @@ import Glibc
 import Harness
 import RESP
 
-/// Several connections to one server, or to the nodes of a cluster in turn.
+/// Several connections to one server, or spread over the nodes of a cluster.
 ///
-/// When everything is over that follows from a command, the server knows: whoever has no reply yet is one of the clients that it counts as blocked. On a
-/// cluster a write through each node comes first, so that all have carried out what came before it.
+/// A command has taken full effect when the server counts every client without a reply as blocked. On a cluster, a write through
+/// each node comes first, so that all nodes have applied the earlier commands.
 final class RemoteCrowd: CrowdSubject {
     private let addresses: [Address]
     private let controls: [Connection]
     private var connections: [Connection] = []
     private var identifiers: [String] = []
     private var waiting: [Bool] = []
-    /// How long something may take.
+    /// The number of polls, 1 ms apart, before giving up.
     private static let patience = 20_000
 
     init(_ addresses: [Address]) throws(SubjectError) {
@@ -65,7 +65,7 @@ final class RemoteCrowd: CrowdSubject {
         return replies
     }
 
-    /// Takes what has come. Returns whether anything has.
+    /// Collects the replies that have arrived. Returns whether there were any.
     @discardableResult
     private func collect(_ replies: inout [[[UInt8]]]) throws(SubjectError) -> Bool {
         var isAny = false
@@ -79,12 +79,12 @@ final class RemoteCrowd: CrowdSubject {
         return isAny
     }
 
-    /// A write through each node.
+    /// Sends a write through each node.
     private func synchronize() throws(SubjectError) {
         for control in controls { _ = try control.run([Step("set kvdiff-crowd 1")], in: 15) }
     }
 
-    /// How many clients wait for data, as the servers count them.
+    /// The number of blocked clients that the servers report.
     private func blockedClients() throws(SubjectError) -> Int {
         var sum = 0
         for control in controls {
@@ -106,7 +106,7 @@ final class RemoteCrowd: CrowdSubject {
     }
 }
 
-/// Runs crowds against a redis-server and prints what differs.
+/// Runs multi-connection sequences on Coracle and a redis-server, and prints the differences.
 func compareCrowds(_ request: Request) -> Int32 {
     let servers = Servers()
     defer { servers.end() }

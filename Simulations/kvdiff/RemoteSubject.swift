@@ -3,29 +3,29 @@ import Differential
 import Glibc
 import RESP
 
-/// Servers that are spoken to over sockets: a redis-server, one node, or all nodes of a cluster in turn.
+/// A subject that is reached over sockets: a redis-server, one node, or all nodes of a cluster in turn.
 ///
-/// A cluster gets the commands in runs of random length, each to another node. The next run goes out when all replies of the one
-/// before are there, so the order of all commands is known, and every run must see what was written through the other nodes.
+/// A cluster gets the commands in pipelines of random length, each on a different node. A pipeline is sent only when the previous
+/// one is fully answered. So the order of all commands is known, and each pipeline must see what was written through the other
+/// nodes.
 final class RemoteSubject: Subject {
     private var connections: [Connection]
     private let addresses: [Address]
     private let isPeer: Bool
-    /// How long a pause is: a server that removes in the background what is due must come round to it.
+    /// The length of a pause. It must give a server's background expiry time to run.
     var pauseMicroseconds: UInt32 = 3000
-    /// Whose turn it is, and how long a run is.
+    /// The source of pipeline lengths, and the node that got the last pipeline.
     private var random = RandomGenerator(seed: 0)
     private var turn = 0
-    /// The database that the sequence has selected; connections follow when they are used.
+    /// The database that the sequence has selected. Each connection switches to it when next used.
     private var database = 0
-    /// The sizes of small forms that are set.
+    /// The encoding limits that are currently set.
     private var forms: SmallForms?
     private static let runMax = 20
 
-    /// Connects.
+    /// Connects to the servers.
     ///
-    /// - Parameters:
-    ///   - isPeer: whether it is Redis.
+    /// - Parameter isPeer: whether the server is Redis.
     init(_ addresses: [Address], isPeer: Bool) throws(SubjectError) {
         var made: [Connection] = []
         for address in addresses { made.append(try Connection(address)) }
@@ -79,11 +79,11 @@ final class RemoteSubject: Subject {
 
     func pause() throws(SubjectError) {
         usleep(pauseMicroseconds)
-        // A write carries the log's time past the deadlines.
+        // A write advances the log's time past the expiry times.
         if !isPeer { _ = try connections[0].run([Step("del kvdiff-pause")], in: database) }
     }
 
-    /// What DEBUG DIGEST answers on each node, with the node's name.
+    /// Each node's name and its reply to DEBUG DIGEST.
     func digests() throws(SubjectError) -> [(name: String, digest: String)] {
         for connection in connections { try connection.begin([Step("debug digest")], in: database) }
         var found: [(name: String, digest: String)] = []
@@ -91,11 +91,11 @@ final class RemoteSubject: Subject {
         return found
     }
 
-    /// Lets a node write its state, end, and start again. Nobody writes meanwhile, so what it has then comes from that file alone.
+    /// Makes a node save, shut down and restart. No client writes meanwhile, so its state then comes only from the state file.
     func restartFromStateFile(_ node: Int) throws(SubjectError) {
         let saved = try connections[node].run([Step("save")], in: database)[0]
         if saved != Array("+OK\r\n".utf8) { throw SubjectError("\(connections[node].name) can't save: \(saved.literal)") }
-        // It ends without a reply.
+        // SHUTDOWN has no reply.
         _ = try? connections[node].run([Step("shutdown")], in: database)
         for _ in 0..<2000 {
             usleep(10_000)
@@ -109,7 +109,7 @@ final class RemoteSubject: Subject {
         throw SubjectError("\(connections[node].name) does not come back within 20 s")
     }
 
-    /// Whether every server takes a write and a read.
+    /// Whether every server accepts a write and a read.
     func isReady() -> Bool {
         for connection in connections {
             let steps = [Step("set kvdiff-ready 1"), Step("get kvdiff-ready")]
@@ -127,7 +127,7 @@ struct Address: Equatable, Sendable {
 
     init(port: UInt16) { self.port = port }
 
-    /// "HOST:PORT" with a numeric host, or a port alone.
+    /// Parses "HOST:PORT" with a numeric host, or just a port.
     init?(_ text: String) {
         let parts = text.split(separator: ":")
         guard let last = parts.last, let port = UInt16(last), parts.count <= 2 else { return nil }
@@ -138,7 +138,7 @@ struct Address: Equatable, Sendable {
     var text: String { "\(host):\(port)" }
 }
 
-/// A connection that sends commands together and returns their replies byte for byte.
+/// A connection that pipelines commands and returns their raw replies.
 final class Connection {
     let name: String
     /// The database that is selected.
@@ -148,12 +148,12 @@ final class Connection {
     private let input = ByteBuffer(capacity: 1 << 16)
     private let output = ByteBuffer(capacity: 1 << 16)
     private var scanner = ReplyScanner()
-    /// Commands whose replies are not here, and how many of the first are of no interest to the caller.
+    /// The commands that await replies, and how many at the front are this connection's own (SELECT).
     private var pending: [Step] = []
     private var ownCommands = 0
-    /// The beginning of a reply of which more is to come.
+    /// The part of an incomplete reply that has arrived.
     private var begun: [UInt8] = []
-    /// How long a server may say nothing: long, for a machine may be stopped for a while.
+    /// The reply timeout. It is long because the machine may be suspended for a while.
     private static let silenceMilliseconds: Int32 = 1_800_000
 
     init(_ address: Address) throws(SubjectError) {
@@ -177,7 +177,7 @@ final class Connection {
 
     deinit { close(descriptor) }
 
-    /// Asks for a version of the protocol.
+    /// Switches to a RESP version.
     func speak(version wanted: Int) throws(SubjectError) {
         if version == wanted { return }
         let reply = try run([Step("hello \(wanted)")], in: database)[0]
@@ -185,13 +185,13 @@ final class Connection {
         version = wanted
     }
 
-    /// Sends commands that are carried out in a database, and takes their replies.
+    /// Runs commands in a database and returns their replies.
     func run(_ steps: [Step], in database: Int) throws(SubjectError) -> [[UInt8]] {
         try begin(steps, in: database)
         return try finish()
     }
 
-    /// Sends commands that are carried out in a database.
+    /// Sends commands for a database without waiting for replies.
     func begin(_ steps: [Step], in wanted: Int) throws(SubjectError) {
         check(pending.isEmpty, "a connection has one run of commands at a time")
         ownCommands = database == wanted ? 0 : 1
@@ -201,7 +201,7 @@ final class Connection {
         try flush()
     }
 
-    /// Takes the replies of the commands that were sent.
+    /// Waits for the replies to the commands that were sent.
     func finish() throws(SubjectError) -> [[UInt8]] {
         var replies: [[UInt8]] = []
         replies.reserveCapacity(pending.count)
@@ -218,7 +218,7 @@ final class Connection {
         return Array(replies[ownCommands...])
     }
 
-    // MARK: one command at a time, and whatever comes
+    // MARK: single commands and unsolicited messages
 
     /// Sends a command.
     func post(_ step: Step) throws(SubjectError) {
@@ -226,7 +226,7 @@ final class Connection {
         while !output.isEmpty { try flush() }
     }
 
-    /// What has come since the last call, whole replies alone.
+    /// The complete replies that have arrived since the last call.
     func arrivals() throws(SubjectError) -> [[UInt8]] {
         while true {
             let room = input.reserve(1 << 16)
@@ -240,7 +240,7 @@ final class Connection {
         return replies
     }
 
-    /// Takes whole replies out of the input.
+    /// Removes complete replies from the input buffer.
     private func take(_ reply: inout [UInt8], _ replies: inout [[UInt8]], upTo count: Int) throws(SubjectError) {
         while replies.count < count {
             switch scanner.next(in: input.view) {
@@ -266,7 +266,7 @@ final class Connection {
         if errno != EAGAIN && errno != EINTR { throw SubjectError("\(name) closed the connection") }
     }
 
-    /// Sends what can be sent and takes what has come; waits for one of them.
+    /// Waits until the socket is readable or writable, then sends and receives what it can.
     private func exchange() throws(SubjectError) {
         var request = pollfd(fd: descriptor, events: Int16(POLLIN | (output.isEmpty ? 0 : POLLOUT)), revents: 0)
         let ready = poll(&request, 1, Connection.silenceMilliseconds)

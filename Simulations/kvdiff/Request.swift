@@ -2,7 +2,7 @@ import ArgumentParsing
 import Differential
 import Glibc
 
-/// What is held against Redis.
+/// What is compared with Redis.
 enum Mode: String, CaseIterable, ArgumentValue {
     /// The state machine in this process.
     case direct
@@ -10,7 +10,7 @@ enum Mode: String, CaseIterable, ArgumentValue {
     case node
     /// A cluster of three, through all nodes in turn.
     case cluster
-    /// Nothing: prints the digest of the state after each sequence.
+    /// No comparison: prints the digest of the state after each sequence.
     case digest
 
     /// Nodes to start.
@@ -23,7 +23,7 @@ enum Mode: String, CaseIterable, ArgumentValue {
     }
 }
 
-/// What the command line asks for.
+/// The parsed command line.
 struct Request: Sendable {
     var options = SequenceOptions()
     var first = 0
@@ -31,7 +31,7 @@ struct Request: Sendable {
     var jobs = 1
     var mode = Mode.direct
     var peer: Address?
-    /// Whether replies are altered.
+    /// Whether replies are altered on purpose, as a self-test.
     var isPlanted = false
     var isJSON = false
     /// Whether several connections send commands.

@@ -2,20 +2,21 @@ import Differential
 import Glibc
 import Harness
 
-/// Servers that this program started, and that do not outlive it: a shell beside each waits on a pipe whose other end only this
-/// process holds, and when that closes, for whatever reason, it ends the server and removes its directory.
+/// The servers that this program starts. They never outlive it: a supervising shell for each waits on a pipe that only this
+/// process holds open. When the pipe closes for any reason, the shell kills the server and removes its directory.
 final class Servers {
     private var guards: [(process: pid_t, pipe: Int32)] = []
     private var ports: [ReservedPort] = []
     private var directories: [String] = []
     private static let range: ClosedRange<UInt16> = 7800...7849
-    /// Where the servers' directories are: in memory where there is room, for what is compared does not hang on a disk.
+    /// The parent of the servers' directories. It is in RAM if there is space, because the comparison does not depend on the
+    /// disk.
     private static let place: String = {
         var status = statvfs()
         let isRoomy = statvfs("/dev/shm", &status) == 0 && UInt64(status.f_bavail) * UInt64(status.f_frsize) >= 4 << 30
         return isRoomy && access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
     }()
-    /// A server that ends in order (SHUTDOWN) is started again; one that fails is not.
+    /// A server that exits cleanly (SHUTDOWN) is restarted; one that fails is not.
     private static let script = """
         trap '' INT TERM HUP
         cd "$0" || exit 1
@@ -38,7 +39,7 @@ final class Servers {
 
     deinit { end() }
 
-    /// Ends all servers and waits until they are gone.
+    /// Stops all servers and waits until they have exited.
     func end() {
         for guardian in guards { close(guardian.pipe) }
         for guardian in guards {
@@ -63,7 +64,7 @@ final class Servers {
         return address
     }
 
-    /// Starts a cluster of so many nodes, with the `kvd` that lies beside this program.
+    /// Starts a cluster of `count` nodes, using the `kvd` in this program's directory.
     func startCluster(_ count: Int) throws(SubjectError) -> [Address] {
         var ports: [UInt16] = []
         for _ in 0..<2 * count { ports.append(try freePort()) }
@@ -98,7 +99,7 @@ final class Servers {
         let data = dataOption.map { [$0, directory + "/data"] } ?? []
         var arguments = (["/bin/sh", "-c", Servers.script, directory] + words + data).map { strdup($0) } + [nil]
         var process: pid_t = 0
-        // A shell that inherits a blocked SIGCHLD waits for its children for ever.
+        // Reset the signal mask: a shell that inherits a blocked SIGCHLD waits for its children forever.
         var attributes = posix_spawnattr_t()
         var signals = sigset_t()
         posix_spawnattr_init(&attributes)
@@ -126,7 +127,7 @@ final class Servers {
         throw SubjectError("\(what) does not answer within 20 s; it said: \(lastWords)")
     }
 
-    /// The end of what the servers wrote.
+    /// The end of each server's output.
     var lastWords: String {
         var text = ""
         for directory in directories {
@@ -142,7 +143,7 @@ final class Servers {
 
     // MARK: ports
 
-    /// A port of the loopback interface that no program of this kind uses, below those that the kernel gives to outgoing connections.
+    /// Reserves a loopback port that no other test program uses, below the kernel's ephemeral range.
     private func freePort() throws(SubjectError) -> UInt16 {
         for number in Servers.range {
             guard let port = ReservedPort(number) else { continue }

@@ -1,13 +1,13 @@
 import Database
 import Differential
 
-/// The last lines of a run.
+/// The summary printed at the end of a run.
 struct Summary {
     let text: String
-    /// Whether a long run has met every form in which values are stored.
+    /// False if a long run has missed one of the stored encodings.
     let hasMetAllForms: Bool
 
-    /// So many sequences of all families meet every form many times.
+    /// This many sequences of all families reach every encoding many times.
     private static let longRun = 5000
 
     init(_ request: Request, _ outcome: Workers.Outcome, seconds: Double) {

@@ -4,7 +4,7 @@ import Differential
 import Glibc
 import Harness
 
-/// What a worker process is told by its parent, in the environment.
+/// A worker process's assignment, which its parent passes in the environment.
 struct Assignment {
     static let variable = "KVDIFF_WORKER"
     /// Runs every `step`th sequence from `next` on, below `end`.
@@ -13,7 +13,7 @@ struct Assignment {
     var end: Int
     var peer: Address
     var nodes: [Address]
-    /// Only these steps of the sequence, to find out which of them stop the process; empty: all.
+    /// The indices of the steps to run, used to shrink a sequence that crashes the process. Empty means all.
     var kept: [Int] = []
 
     init(next: Int, step: Int, end: Int, peer: Address, nodes: [Address]) {
@@ -42,18 +42,18 @@ struct Assignment {
     }
 }
 
-/// Runs a worker's sequences and tells the parent, a line each: "=N" a sequence begins, "!…" a line of a report, "F" it failed,
-/// "C name number" a figure, "E…" the worker can't go on.
+/// Runs a worker's sequences and reports to the parent in lines: "=N" starts a sequence, "!…" is a line of a report, "F" marks a
+/// failure, "C name number" adds to a counter, and "E…" is a fatal error.
 struct Worker {
     private let request: Request
     private let assignment: Assignment
     private let run: PairRun
     private let coracle: any Subject
     private var figures: [String: Int] = [:]
-    /// The forms that were read back, and how many sequences ago they were told of.
+    /// The encodings that were read back, and the number of sequences since they were last reported.
     private var forms = FormCounts()
     private var untold = 0
-    /// Sequences that a cluster has carried out.
+    /// The number of sequences that the cluster has run.
     private var sequencesDone = 0
 
     init(_ request: Request, _ assignment: Assignment) throws(SubjectError) {
@@ -65,7 +65,7 @@ struct Worker {
             coracle = try RemoteSubject(assignment.nodes, isPeer: false)
         }
         let peer = try RemoteSubject([assignment.peer], isPeer: true)
-        // Fields of hashes count in HLEN until Redis removes them.
+        // HLEN counts expired hash fields until Redis removes them.
         if request.options.includesFieldDeadlines { peer.pauseMicroseconds = 30_000 }
         run = PairRun(coracle: coracle, peer: peer)
         if request.isPlanted { run.plant = Plant.lengths }
@@ -89,7 +89,7 @@ struct Worker {
             var sequence = CommandSequence(request.options, number: number)
             if !assignment.kept.isEmpty { sequence.steps = assignment.kept.map { sequence.steps[$0] } }
             try work(sequence)
-            // At once: a later sequence may stop the process.
+            // Report now, because a later sequence may crash the process.
             for (name, count) in figures.sorted(by: { $0.key < $1.key }) { tell("C \(name) \(count)\n") }
             figures = [:]
             untold += 1
@@ -99,7 +99,7 @@ struct Worker {
         tellForms()
     }
 
-    /// Now and then: every sequence meets most of them.
+    /// Reports the encoding counts. They are batched because every sequence reaches most encodings.
     private mutating func tellForms() {
         for form in StoredForm.allCases where forms[form] > 0 { tell("C form \(form) \(forms[form])\n") }
         forms = FormCounts()
@@ -119,7 +119,7 @@ struct Worker {
         guard let cluster = coracle as? RemoteSubject else { return }
         if try !agree(cluster, sequence, "") { return }
         sequencesDone += 1
-        // Seldom: it takes as long as a hundred sequences.
+        // Restart rarely, because it takes as long as a hundred sequences.
         if sequencesDone % Worker.restartEvery != Worker.restartEvery / 2 { return }
         let node = sequencesDone / Worker.restartEvery % assignment.nodes.count
         try cluster.restartFromStateFile(node)
@@ -129,11 +129,11 @@ struct Worker {
 
     private static let restartEvery = 250
 
-    /// Whether all nodes have the same state; tells where not.
+    /// Whether all nodes have the same state. Reports a failure if not.
     private func agree(_ cluster: RemoteSubject, _ sequence: CommandSequence, _ when: String) throws(SubjectError) -> Bool {
         var digests = try cluster.digests()
         var attempts = 1
-        // A deadline may have passed on one node and not yet on another when they were asked; soon all are at one entry again.
+        // Retry: a key may have expired on one node and not yet on another. They soon reach the same entry again.
         while attempts < 100, digests.contains(where: { $0.digest != digests[0].digest }) {
             digests = try cluster.digests()
             attempts += 1
@@ -146,7 +146,7 @@ struct Worker {
         return false
     }
 
-    /// Shrinks a sequence and tells what is left of it.
+    /// Shrinks a sequence and reports the result.
     private func report(_ sequence: CommandSequence, _ mismatch: Mismatch) {
         var shrinker = Shrinker(budget: request.mode == .direct ? 3000 : 300) { [run] in (try? run.run($0))?.mismatch }
         let (short, found) = shrinker.shrink(sequence, mismatch)
@@ -158,7 +158,7 @@ struct Worker {
     }
 }
 
-/// The clock of the machine.
+/// The system's wall clock.
 func wallTime() -> WallTime {
     var time = timespec()
     clock_gettime(CLOCK_REALTIME, &time)

@@ -2,16 +2,15 @@ import Differential
 import Glibc
 import Harness
 
-/// Runs sequences in worker processes, so that a process that stops itself because an invariant does not hold is one failed
-/// sequence and not the end of the run.
+/// Runs sequences in worker processes, so that a failed assertion fails one sequence and does not end the whole run.
 struct Workers {
-    /// What all workers came to.
+    /// The combined results of all workers.
     struct Outcome {
         var sequences = 0
         var failures: [Int] = []
-        /// What they counted, by name.
+        /// The counters, by name.
         var figures: [String: Int] = [:]
-        /// Why a worker could not go on.
+        /// A worker's fatal error.
         var error: String?
     }
 
@@ -19,10 +18,10 @@ struct Workers {
     private let isTerminal = isatty(STDERR_FILENO) == 1
     private var outcome: Outcome
     private var pool = WorkerPool<Assignment>()
-    /// The sequence that each worker is at.
+    /// Each worker's current sequence.
     private var numbers: [Int: Int] = [:]
 
-    /// - Parameter outcome: of those that ran before.
+    /// - Parameter outcome: the results of earlier workers, which this run adds to.
     init(_ request: Request, _ outcome: Outcome) {
         self.request = request
         self.outcome = outcome
@@ -64,7 +63,7 @@ struct Workers {
         }
     }
 
-    /// A line of a report: to standard output, or to standard error where that is kept for JSON.
+    /// Prints a report line to standard output, or to standard error if standard output is reserved for JSON.
     private func show(_ line: String) {
         if isTerminal { complain("\r\u{1B}[K") }
         if request.isJSON { complain(line + "\n") } else { tell(line + "\n") }
@@ -81,9 +80,9 @@ struct Workers {
         if rest.next < rest.end { start(rest) }
     }
 
-    // MARK: sequences that stop the process
+    // MARK: sequences that crash the process
 
-    /// The fewest commands that still stop it, found by running parts of the sequence in processes of their own.
+    /// The fewest commands that still cause the crash, found by running parts of the sequence in child processes.
     private func shortened(_ assignment: Assignment, _ number: Int) -> [String] {
         let steps = CommandSequence(request.options, number: number).steps
         var kept = Array(steps.indices)

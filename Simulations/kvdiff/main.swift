@@ -1,12 +1,11 @@
-// kvdiff: Coracle held against a real Redis, reply by reply.
+// kvdiff: compares Coracle with a real Redis, reply by reply.
 //
 //     kvdiff --sequences 1000 --jobs 2
 //     kvdiff --mode cluster --sequences 20
 //     kvdiff --seed 1 --first 17 --sequences 1
 //
-// A seed and a number make a sequence of commands. Both sides carry it out, every reply is compared, and a sequence that shows a
-// difference is made as short as possible and printed as lines for redis-cli. What may differ, and why, is in
-// docs/reference/differences.md.
+// A seed and a number determine a sequence of commands. Both sides run it and every reply is compared. A sequence that shows a
+// difference is shrunk and printed as input for redis-cli. docs/reference/differences.md lists the intended differences.
 
 import ArgumentParsing
 import Base
@@ -16,12 +15,13 @@ import Glibc
 import Harness
 import Node
 
-/// Sequences of one run at most; a bound for sums, not for patience.
+/// The maximum number of sequences in one run. It only keeps sums from overflowing.
 let sequencesMax = 1_000_000_000
 
-/// Prints the state's digest and a hash of all replies after each sequence: the same in every process, whatever its environment.
+/// Prints the state's digest and a hash of all replies after each sequence. They must be the same in every process and
+/// environment.
 func printDigests(_ request: Request) -> Int32 {
-    // What the environment says of languages and numbers is to have its effect, if it has any.
+    // Apply the environment's locale, so that any dependence on it shows.
     setlocale(LC_ALL, "")
     let subject = DirectSubject()
     var options = request.options
@@ -35,7 +35,7 @@ func printDigests(_ request: Request) -> Int32 {
                 for reply in try subject.run([step]) { replies = reply.withView { hash($0, seed: replies) } }
                 if step.pauses { try subject.pause() }
             }
-            // What a set of the standard library holds stands in another order in every process.
+            // The deliberate bug for `--plant`: a Swift `Set` iterates in a different order in every process.
             let planted = Set((0..<8).map { "member\($0)" }).joined(separator: " ")
             if request.isPlanted { _ = try subject.run([Step("rpush planted " + planted)]) }
         } catch {
@@ -47,11 +47,11 @@ func printDigests(_ request: Request) -> Int32 {
     return 0
 }
 
-/// Sequences that a set of servers carries out before another one takes its place: a cluster's logs grow by 350 KB a sequence, most
-/// likely in memory.
+/// The number of sequences after which a set of servers is replaced. A cluster's logs grow by 350 KB per sequence, and are
+/// usually in RAM.
 let sequencesPerCluster = 1000
 
-/// Starts what must be started and runs all sequences.
+/// Starts the servers and runs all sequences.
 func compare(_ request: Request) -> Int32 {
     let jobs = request.peer == nil ? max(1, min(request.jobs, request.sequences)) : 1
     let end = request.first + request.sequences
@@ -77,7 +77,7 @@ func compare(_ request: Request) -> Int32 {
     return outcome.failures.isEmpty == !request.isPlanted ? 0 : 1
 }
 
-/// Runs some of the sequences with servers of their own; returns why it can't go on.
+/// Runs a range of sequences on fresh servers. Returns an error text if it cannot continue.
 func run(_ request: Request, _ part: Range<Int>, jobs: Int, _ outcome: inout Workers.Outcome) -> String? {
     let servers = Servers()
     defer { servers.end() }

@@ -2,9 +2,9 @@ import Base
 import Database
 import Simulator
 
-/// Sequences of commands of all families, drawn from the command table, on a state machine.
+/// Fuzzes a state machine with sequences of commands of all families, generated from the command table.
 ///
-/// What must hold: nothing crashes; every command gets one well-formed reply; the same entries applied again give the same state.
+/// Checks: nothing crashes; every command gets one well-formed reply; applying the same entries again gives the same state.
 struct DatabaseFuzz: FuzzTarget {
     init() {}
 

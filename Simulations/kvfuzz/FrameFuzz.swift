@@ -6,10 +6,10 @@ import DistributedSnapshot
 import Node
 import RESP
 
-/// Streams of peer frames: whole ones, mutated ones, cut ones and noise.
+/// Fuzzes the decoding of peer frames with valid, mutated and truncated streams, and with noise.
 ///
-/// What must hold: nothing crashes or reads past the end; a decoded frame lies inside the input; a stream gives the same
-/// frames however it is cut; what is decoded encodes to the same bytes again.
+/// Checks: nothing crashes or reads past the end; a decoded frame lies inside the input; a stream gives the same frames wherever
+/// it is truncated; a decoded value encodes to the same bytes again.
 struct FrameFuzz: FuzzTarget {
     init() {}
 
@@ -20,7 +20,7 @@ struct FrameFuzz: FuzzTarget {
         if random.chance(2, in: 3) { mutate(&bytes, &random) }
         let limit = random.chance(1, in: 4) ? PeerFrame.helloBytesMax : 1 << 20
         let whole = bytes.withView { frames(in: $0, limit: limit) }
-        // A prefix must give a prefix of the frames, never something else.
+        // A prefix of the stream must give a prefix of the frames.
         let cut = random.index(below: bytes.count + 1)
         let part = bytes.withView { frames(in: $0.slice(0, cut), limit: limit) }
         for (index, frame) in part.frames.enumerated() {
@@ -32,7 +32,7 @@ struct FrameFuzz: FuzzTarget {
         return .good
     }
 
-    /// The frames' bytes, in order, up to the first thing that is none; and what did not hold.
+    /// The bytes of each frame up to the first invalid one, and the check that failed, if any.
     private func frames(in input: ByteView, limit: Int) -> (frames: [[UInt8]], problem: String?) {
         var found: [[UInt8]] = []
         var offset = 0
@@ -160,7 +160,8 @@ struct FrameFuzz: FuzzTarget {
         return Message(from: NodeID(1), to: NodeID(2), term: Term(small(&random)), body: body)
     }
 
-    /// Damages bytes; half of the time repairs the checksum of the first frame, so that the damage reaches the decoders behind it.
+    /// Corrupts bytes. Half of the time it repairs the first frame's checksum, so that the corruption reaches the payload
+    /// decoders.
     private func mutate(_ bytes: inout [UInt8], _ random: inout RandomGenerator) {
         for _ in 0...random.index(below: 4) where !bytes.isEmpty {
             let at = random.index(below: bytes.count)

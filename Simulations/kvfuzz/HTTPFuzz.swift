@@ -1,10 +1,10 @@
 import Base
 import HTTP
 
-/// Fuzzes the parser of HTTP requests: whole ones, damaged ones, and noise.
+/// Fuzzes the HTTP request parser with valid and corrupted requests, and with noise.
 ///
-/// What must hold: nothing crashes; the outcome is the same however the input is cut; a path begins with a slash and has nothing in it that could end a line;
-/// what can't become a request is refused within the limit.
+/// Checks: nothing crashes; the outcome does not depend on how the input is split; a path begins with a slash and contains no
+/// line break; input that cannot become a request is refused within the size limit.
 struct HTTPFuzz: FuzzTarget {
     private let input = ByteBuffer(capacity: 1024)
 

@@ -2,12 +2,12 @@ import Base
 import Consensus
 import Storage
 
-/// Fuzzes log recovery: small logs whose files are damaged in all sorts of ways, and logs whose content is nonsense under
-/// checksums that fit.
+/// Fuzzes log recovery with small logs whose files are damaged in many ways, and with forged logs that have invalid content but
+/// valid checksums.
 ///
-/// What must hold: nothing crashes; what recovery accepts of a damaged log is a prefix of what was written; a single
-/// damaged block costs the last frame at most; the inspector agrees with recovery; a log that was accepted is accepted
-/// again after its first operations, with the same content.
+/// Checks: nothing crashes; what recovery accepts from a damaged log is a prefix of what was written; a single damaged block
+/// loses at most the last frame; the inspector agrees with recovery; an accepted log is accepted again after its first
+/// operations, with the same content.
 struct LogFuzz: FuzzTarget {
     private var logs: [BaseLog] = []
     private var described = ""
@@ -40,7 +40,7 @@ struct LogFuzz: FuzzTarget {
 
     /// Damages one place.
     ///
-    /// - Returns: whether no more than one block of one file differs from before, files of the same size.
+    /// - Returns: whether at most one block of one file has changed, and no file size has.
     private mutating func damage(_ disk: FuzzDisk, _ random: inout RandomGenerator) -> Bool {
         let names = disk.files.keys.sorted()
         guard !names.isEmpty else { return true }
@@ -103,7 +103,7 @@ struct LogFuzz: FuzzTarget {
 
     // MARK: Forgery
 
-    /// Changes a field of a header or a record and makes all checksums fit again.
+    /// Changes a field of a header or a WAL record, and recomputes all checksums.
     private mutating func forge(_ base: BaseLog, _ disk: FuzzDisk, _ random: inout RandomGenerator) {
         let place = base.places[random.index(below: base.places.count)]
         guard var bytes = disk.files[place.file] else { return }
@@ -131,7 +131,7 @@ struct LogFuzz: FuzzTarget {
         for byte in 0..<4 { bytes[offset + byte] = UInt8(truncatingIfNeeded: value >> UInt32(8 * byte)) }
     }
 
-    // MARK: What must hold
+    // MARK: Checks
 
     private func verify(_ base: BaseLog, _ disk: FuzzDisk, isForged: Bool, isOneBlock: Bool) -> String? {
         var visitor = DigestVisitor()
@@ -172,18 +172,18 @@ struct LogFuzz: FuzzTarget {
         } catch {
             return "it was accepted, and after the first operations refused: \(error)"
         }
-        // Segments that a compaction had given up are removed by the first operations, and their records with them.
+        // The first operations remove segments that a compaction had released, and their records with them.
         if !base.isCompacted, !isForged, again.digests != visitor.digests { return "the second recovery found something else" }
         return nil
     }
 }
 
-/// A sound log to be damaged.
+/// A valid log to be damaged.
 struct BaseLog {
     static let identity = NodeIdentity(clusterID: ClusterID(high: 5, low: 6), nodeID: NodeID(1), salt: 0xC0FFEE)
     static let options = LogOptions(segmentBytes: 16 << 10, recycledSegmentsMax: 2, frameBytesMax: 8 << 10)
 
-    /// Something that can be forged.
+    /// A header or WAL record that can be forged.
     struct Place {
         var kind: InspectedRecord.Kind
         var file: String
@@ -195,7 +195,7 @@ struct BaseLog {
     let variant: Int
     private(set) var files: [String: [UInt8]] = [:]
     private(set) var places: [Place] = []
-    /// Of every record, in order.
+    /// The checksum of every WAL record, in order.
     private(set) var digests: [UInt32] = []
     private(set) var lastFrameRecords = 0
     let isCompacted: Bool
@@ -278,7 +278,7 @@ struct BaseLog {
         digests = visitor.digests
     }
 
-    /// Makes the checksums of the frame at `start` fit its bytes; with `keepsRecords` only the header's own.
+    /// Recomputes the checksums of the frame at `start`. With `keepsRecords`, only the header's checksum is recomputed.
     func reseal(_ bytes: inout [UInt8], frame start: Int, keepsRecords: Bool) {
         func integer(_ offset: Int) -> Int { bytes.withView { Int($0.integer(at: offset, as: UInt32.self)) } }
         if !keepsRecords {

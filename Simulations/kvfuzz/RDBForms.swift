@@ -1,9 +1,9 @@
 import Base
 import Database
 
-/// Makes values in every form of the RDB format, sound ones and nearly sound ones, byte by byte: not with the code under test.
+/// Builds valid and nearly valid values in every RDB encoding. It writes the bytes itself, without the code under test.
 struct RDBForms {
-    /// Elements of a collection, few of them, so that inputs stay short; some are much alike.
+    /// Elements for a collection. There are few, so inputs stay short, and some are very similar.
     static func elements(_ random: inout RandomGenerator, _ count: Int, distinct: Bool) -> [[UInt8]] {
         var elements: [[UInt8]] = []
         var number = Int64(random.index(below: 200)) - 100
@@ -39,7 +39,7 @@ struct RDBForms {
         return wide == 0 ? [0x81] + bigEndian(value, 8) : [0x80] + bigEndian(value, 4)
     }
 
-    /// A string as it is, as an integer where it can be, or compressed.
+    /// A string: raw, as an integer if possible, or compressed.
     static func string(_ bytes: [UInt8], _ random: inout RandomGenerator) -> [UInt8] {
         if let value = Int32(String(decoding: bytes, as: UTF8.self)), Array("\(value)".utf8) == bytes, random.chance(3, in: 4) {
             if let small = Int8(exactly: value) { return [0xC0, UInt8(bitPattern: small)] }
@@ -53,7 +53,7 @@ struct RDBForms {
         return length(bytes.count, &random) + bytes
     }
 
-    /// LZF: repetitions of the byte before as references, everything else as it is.
+    /// Minimal LZF: runs of the previous byte become back references, and everything else is literal.
     static func compressed(_ bytes: [UInt8]) -> [UInt8] {
         var out: [UInt8] = []
         var index = 0
@@ -157,7 +157,7 @@ struct RDBForms {
         return out + [0xFF]
     }
 
-    /// A hash in one of the four forms of Redis that have deadlines of fields.
+    /// A hash in one of Redis's four encodings with field expiry times.
     static func hashWithDeadlines(_ random: inout RandomGenerator, _ count: Int, isForged: Bool) -> [UInt8] {
         let elements = elements(&random, 2 * count, distinct: !isForged)
         let soonest = 1 + random.next(below: 1 << 42)
@@ -175,7 +175,7 @@ struct RDBForms {
             let packed = string(listpack(triples), &random)
             return random.chance(1, in: 4) ? [23] + packed : [25] + littleEndian(soonest, 8) + packed
         }
-        // Before the release the deadlines stood as they are.
+        // The pre-release encoding stored absolute expiry times.
         let isRelative = random.chance(3, in: 4)
         var out = (isRelative ? [24] + littleEndian(soonest, 8) : [22]) + length(count, &random)
         for index in 0..<count {
@@ -186,7 +186,7 @@ struct RDBForms {
         return out
     }
 
-    /// A hash as Valkey 9 has it: field, value and deadline in turn.
+    /// A hash in Valkey 9's encoding: field, value and expiry time in turn.
     static func valkeyHash(_ random: inout RandomGenerator, _ count: Int, isForged: Bool) -> [UInt8] {
         let elements = elements(&random, 2 * count, distinct: !isForged)
         var out = [22] + length(count, &random)
@@ -197,10 +197,10 @@ struct RDBForms {
         return out
     }
 
-    /// A stream in one of its five forms, with groups.
+    /// A stream with groups, in one of its five encodings.
     static func stream(_ random: inout RandomGenerator, nodes: Int, isForged: Bool) -> [UInt8] {
         let form = random.index(below: 5)
-        // A number, or in a forged stream now and then a neighbour of it.
+        // The number itself, or in a forged stream occasionally one that is off by one.
         func near(_ value: Int, _ random: inout RandomGenerator) -> Int {
             isForged && random.chance(1, in: 12) ? max(0, value + random.index(below: 3) - 1) : value
         }
@@ -235,7 +235,7 @@ struct RDBForms {
             out += string(Array("group\(group)".utf8), &random) + length(1, &random) + length(0, &random)
             if form > 0 { out += random.chance(1, in: 2) ? length(3, &random) : [0x81] + bigEndian(.max, 8) }
             let pending = random.index(below: 4)
-            // The last ones were given back.
+            // The last pending entries were released by their consumers.
             let released = form == 4 ? random.index(below: pending + 1) : 0
             out += length(pending, &random)
             for index in 0..<pending {
@@ -255,7 +255,7 @@ struct RDBForms {
             for index in (pending - released)..<pending { out += bigEndian(UInt64(index + 1), 8) + bigEndian(0, 8) }
         }
         if form >= 3 {
-            // What one producer has sent: a name and an ID.
+            // One producer's deduplication record: a name and an ID.
             out += length(100, &random) + length(50, &random) + length(near(1, &random), &random)
             out += string(Array("producer".utf8), &random) + length(1, &random) + string(Array("first".utf8), &random)
             for number in [1, 0, 9, 3] { out += length(number, &random) }

@@ -1,17 +1,17 @@
 import Base
 import Database
 
-/// Values and files in the RDB format, sound ones, damaged ones and forged ones.
+/// Fuzzes RDB values and files with valid, damaged and forged input.
 ///
-/// What must hold: nothing crashes or reads past the end; a sound value is taken; what is taken is written again to something that gives
-/// the same value; a value takes no more memory than its bytes allow.
+/// Checks: nothing crashes or reads past the end; a valid value is accepted; an accepted value survives a round trip; a value's
+/// memory is bounded by its encoded size.
 struct RDBFuzz: FuzzTarget {
-    /// Whether values are made with the mistakes that random damage hardly ever hits: members that come twice, a field without a value,
-    /// counts that are one off, everything else being sound.
+    /// Whether otherwise valid values get the mistakes that random damage rarely produces: duplicate members, a field without a
+    /// value, or counts that are off by one.
     private var isForged = false
-    /// The version of the payload: Valkey's own says otherwise what some types are.
+    /// The payload's RDB version. In Valkey's version, some type numbers have a different meaning.
     private var version: UInt16 = 12
-    /// When values leave their small forms: often soon, so that few bytes make a large form.
+    /// The limits of the compact encodings. They are often low, so that short inputs produce the large encodings.
     private var limits = CollectionLimits()
 
     init() {}
@@ -36,7 +36,7 @@ struct RDBFuzz: FuzzTarget {
         return .good
     }
 
-    /// Reads a type and value; says what does not hold, and whether it was taken.
+    /// Reads a type and a value. Returns the check that failed, if any, and whether the value was accepted.
     private func check(_ body: [UInt8]) -> (problem: String?, isTaken: Bool) {
         body.withView { view in
             let reader = RDBReader(view)
@@ -54,7 +54,7 @@ struct RDBFuzz: FuzzTarget {
         }
     }
 
-    /// Whether a value that was taken is the same after it was written and read.
+    /// Checks that an accepted value is unchanged after being written and read.
     private func checkAgain(_ collection: CollectionValue) -> String? {
         let again = ByteBuffer()
         RDBEncoder(again).append(collection)
@@ -62,7 +62,7 @@ struct RDBFuzz: FuzzTarget {
         guard case .collection(let second)? = try? DumpPayload.value(reader, seed: 7, limits: limits) else {
             return "what was written is not read again"
         }
-        // Of streams, the time when a consumer was last active is not written.
+        // For streams, the time when a consumer was last active is not written.
         if collection.staysEmpty {
             let third = ByteBuffer()
             RDBEncoder(third).append(second)
@@ -71,7 +71,7 @@ struct RDBFuzz: FuzzTarget {
         if second.digest(seed: 1) != collection.digest(seed: 1) { return "what was written is read as something else" }
         let third = ByteBuffer()
         RDBEncoder(third).append(second)
-        // A packed set is written member by member, as Redis 7.0 does not know it, and its integers come back in order.
+        // Redis 7.0 has no listpack sets, so one is written member by member, and its integers come back sorted.
         let keepsOrder = Swift.type(of: collection).type != .set || collection.encodingName.description != "listpack"
         if keepsOrder && second.encodingName.description == collection.encodingName.description && !third.view.equals(again.view)
         {
@@ -80,7 +80,7 @@ struct RDBFuzz: FuzzTarget {
         return nil
     }
 
-    /// A file of some keys, mostly damaged. Walking through it ends, and never outside.
+    /// Reads a file with a few keys, usually damaged. Reading must terminate and stay within the file.
     private func runFile(_ random: inout RandomGenerator) -> FuzzVerdict {
         var writer = RDBFileWriter(facts: [("redis-ver", "7.0.15"), ("redis-bits", "64")])
         let count = random.index(below: 5)
@@ -161,7 +161,7 @@ struct RDBFuzz: FuzzTarget {
         }
     }
 
-    /// Elements of so many pairs.
+    /// The number of elements in `count` pairs. A forged value may have one too few.
     private func pairs(_ count: Int, _ random: inout RandomGenerator) -> Int {
         2 * count - (isForged && random.chance(1, in: 2) ? 1 : 0)
     }

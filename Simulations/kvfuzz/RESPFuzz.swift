@@ -1,11 +1,10 @@
 import Base
 import RESP
 
-/// Fuzzes the request parser and the reply parser: valid streams, mutated ones, and bytes that only look like RESP.
+/// Fuzzes the request and reply parsers with valid streams, mutated streams and RESP-like noise.
 ///
-/// What must hold: nothing crashes; no more is consumed than there is; the outcome is the same however the input is cut;
-/// a command that was parsed, written again and parsed again is the same; the reply scanner finds the ends that the reply
-/// parser finds.
+/// Checks: nothing crashes; a parser consumes no more than its input; the outcome does not depend on how the input is split; a
+/// parsed command survives a round trip; the reply scanner finds the same boundaries as the reply parser.
 struct RESPFuzz: FuzzTarget {
     private let input = ByteBuffer(capacity: 1024)
     private let feed = ByteBuffer(capacity: 1024)
@@ -93,7 +92,7 @@ struct RESPFuzz: FuzzTarget {
         for _ in 0..<count { input.append(byte: alphabet[random.index(below: alphabet.count)]) }
     }
 
-    /// Changes some bytes, takes some away, puts some in, or leaves all as it is.
+    /// Changes, removes or inserts some bytes, or leaves the input unchanged.
     private func mutate(_ random: inout RandomGenerator) {
         while random.chance(1, in: 2) && !input.isEmpty {
             var bytes = input.view.array
@@ -112,7 +111,7 @@ struct RESPFuzz: FuzzTarget {
         }
     }
 
-    // MARK: what must hold
+    // MARK: checks
 
     private func checkRequests(_ random: inout RandomGenerator) -> FuzzVerdict {
         var limits = RequestLimits()
@@ -126,7 +125,7 @@ struct RESPFuzz: FuzzTarget {
         cut.removeAll()
         encoded.removeAll()
         if let problem = parse(input.view, limits, piece: { input.count }, into: whole, encoding: true) { return bad(problem) }
-        // From single bytes to pieces as large as the input.
+        // Chunk sizes range from single bytes to the whole input.
         let most = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
         if let problem = parse(input.view, limits, piece: { 1 + random.index(below: most) }, into: cut, encoding: false) {
             return bad(problem)
@@ -141,8 +140,8 @@ struct RESPFuzz: FuzzTarget {
 
     private func bad(_ problem: String) -> FuzzVerdict { .bad(problem, input: input.view.array) }
 
-    /// Parses `bytes` in pieces and writes all outcomes down. With `encoding`, commands are also written as requests again, and
-    /// each must give the same arguments.
+    /// Parses `bytes` in chunks and records all outcomes. With `encoding`, each command is also encoded and parsed again, and
+    /// must give the same arguments.
     private func parse(
         _ bytes: ByteView, _ limits: RequestLimits, piece: () -> Int, into outcomes: ByteBuffer, encoding: Bool
     ) -> String? {
@@ -208,7 +207,7 @@ struct RESPFuzz: FuzzTarget {
         var (replies, error, ends) = read(limits, piece: { input.count })
         let most = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
         let (cutReplies, cutError, cutEnds) = read(limits, piece: { 1 + random.index(below: most) })
-        // NaN is not equal to itself; its text is.
+        // Compare as text, because NaN is not equal to itself.
         if "\(replies)" != "\(cutReplies)" || error != cutError || ends != cutEnds {
             return bad("a reply's outcome depends on how it was cut")
         }
@@ -228,7 +227,7 @@ struct RESPFuzz: FuzzTarget {
         return replies.isEmpty ? .good : bad("the scanner misses a reply")
     }
 
-    /// Replies, the error that ended them, and the offsets behind each.
+    /// The replies, the error that ended them, and the end offset of each.
     private func read(_ limits: ReplyLimits, piece: () -> Int) -> ([Reply], ReplyError?, [Int]) {
         var parser = ReplyParser(limits: limits)
         var replies: [Reply] = []

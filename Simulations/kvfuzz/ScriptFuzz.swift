@@ -1,10 +1,10 @@
 import Base
 import Lua
 
-/// Generated and damaged Lua programs, run with small limits.
+/// Fuzzes the Lua engine with generated and damaged programs, under small limits.
 ///
-/// What must hold: nothing crashes; no run takes more than its limits; the same program ends in the same way after the same
-/// number of instructions, however often it is paused and whatever the hashes of strings are.
+/// Checks: nothing crashes; no run exceeds its limits; a program gives the same result after the same number of instructions,
+/// regardless of pauses and of the string hash seed.
 struct ScriptFuzz: FuzzTarget {
     private static let limits: Limits = {
         var limits = Limits()
@@ -16,9 +16,9 @@ struct ScriptFuzz: FuzzTarget {
         limits.coroutineDepthMax = 20
         return limits
     }()
-    /// The last native function may exceed the limit by its work on one string, which is counted when it is done.
+    /// The last native function may exceed the limit by its work on one string, because that work is counted afterwards.
     private static let instructionsAbove = limits.stringBytesMax / 4
-    /// What is in use may be garbage, and the string that a function is about to make.
+    /// Memory in use may include garbage and the string that a function is about to create.
     private static let bytesMax = limits.bytesMax + 3 * limits.stringBytesMax
 
     private let engines = [ScriptFuzz.engine(seed: 1), ScriptFuzz.engine(seed: 2)]
@@ -53,7 +53,7 @@ struct ScriptFuzz: FuzzTarget {
     private struct Outcome {
         var text: String
         var instructions = 0
-        /// The most that was in use at a pause or at the end.
+        /// The peak memory use, measured at pauses and at the end.
         var bytes = 0
     }
 
@@ -84,7 +84,7 @@ struct ScriptFuzz: FuzzTarget {
         }
     }
 
-    /// A value as text, tables in their order: that is part of what must be the same.
+    /// Formats a value. Tables are shown in iteration order, which must be deterministic too.
     private func show(_ value: Value, _ engine: Engine, depth: Int) -> String {
         if let number = value.number { return "\(number)" }
         if let string = value.string {

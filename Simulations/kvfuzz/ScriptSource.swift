@@ -1,16 +1,16 @@
 import Base
 
-/// Makes Lua programs: most of them run, many do something that has a limit, some are no Lua at all.
+/// Generates Lua programs. Most of them run, many hit a limit, and some are not valid Lua.
 ///
-/// What stands where a number, a string or a table is expected mostly is one, so that programs get far. What libraries read (JSON,
-/// MessagePack, structures, patterns) is written by them first, and then damaged.
+/// Expressions usually have the expected type, so that programs get far. Input for the libraries (JSON, MessagePack, structs,
+/// patterns) is first encoded by the library itself and then damaged.
 struct ScriptSource {
     private var random: RandomGenerator
     private var text = ""
-    /// Statements and expressions that may still be written.
+    /// The remaining budget of statements and expressions.
     private var room = 0
 
-    /// What programs begin with.
+    /// The start of every program.
     private static let prelude = """
         local a, b, c, d, f = 1, 'x', {3, 1, 2, x = 5}, nil, function(...) return ... end
         local function hurt(s, n, byte) n = n % (#s + 1) return s:sub(1, n) .. string.char(byte % 256) .. s:sub(n + 2) end
@@ -21,12 +21,12 @@ struct ScriptSource {
 
     private mutating func pick(_ choices: [String]) -> String { choices[random.index(below: choices.count)] }
 
-    /// The next program, and whether it is whole.
+    /// The next program, and whether it is undamaged.
     mutating func next() -> (source: [UInt8], isWhole: Bool) {
         text = ScriptSource.prelude
         room = 10 + random.index(below: 80)
         while room > 0 {
-            // An error ends a part of the program only.
+            // With pcall, an error ends only this part of the program.
             let isProtected = random.chance(3, in: 4)
             if isProtected { text += "pcall(function()\n" }
             block(depth: 0)
@@ -52,7 +52,7 @@ struct ScriptSource {
             let piece = pick([" end ", "(", "[[", "--[==[", "\\", "0x", "...", " function ", "{", "::", "\u{0}", "1e", "~="])
             source.insert(contentsOf: Array(piece.utf8), at: place)
         default:
-            // Deep nesting: of a compiler's recursion this is the test.
+            // Deep nesting tests the compiler's recursion limit.
             let piece = pick(["(", "{", "[", "-", "not ", "function() ", "if a then ", "a..", "a^", "f(", "do ", "{{x="])
             source.insert(contentsOf: Array(String(repeating: piece, count: 1 << random.index(below: 14)).utf8), at: place)
         }
@@ -125,7 +125,7 @@ struct ScriptSource {
         }
     }
 
-    /// Whether an expression is to be of one part only, or of any type.
+    /// Uses up budget, and decides whether the next expression is a leaf.
     private mutating func ends(_ depth: Int) -> Bool {
         room -= 1
         return depth <= 0 || room < 0 || random.chance(1, in: 4)

@@ -1,11 +1,11 @@
 import Base
 import DistributedSnapshot
 
-/// What participants of a snapshot tell each other: messages written here by the wire form's description, whole, mutated, cut and
-/// prolonged, and noise.
+/// Fuzzes the messages of the distributed snapshot protocol. They are built here from the wire format's description, and are
+/// valid, mutated, truncated, extended or noise.
 ///
-/// What must hold: nothing crashes or reads past the end; a message that is whole is decoded; what is decoded encodes to the same bytes
-/// again, so that there is one form for one content; a message that is cut or has something behind it is none.
+/// Checks: nothing crashes or reads past the end; a valid message is decoded; a decoded message encodes to the same bytes, so the
+/// encoding is canonical; a truncated message or one with trailing bytes is rejected.
 struct SnapshotFuzz: FuzzTarget {
     init() {}
 

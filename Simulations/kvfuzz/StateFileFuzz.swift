@@ -5,8 +5,8 @@ import Database
 import Simulator
 import Storage
 
-/// State files that are damaged, cut, mixed or forged: the reader and the loader behind it say what is wrong, or what comes out is
-/// what was written; nothing else.
+/// Fuzzes state files that are damaged, truncated, reordered or forged. The reader and loader must either report an error or
+/// return exactly what was written.
 struct StateFileFuzz: FuzzTarget {
     private static let cluster = ClusterID(high: 3, low: 4)
     private static let node = NodeID(2)
@@ -40,7 +40,7 @@ struct StateFileFuzz: FuzzTarget {
             while !record.encode(into: buffer, budgetBytes: 1 + random.index(below: 4000)) {}
         }
         buffer.view.withPieces(&random) { writer.append($0, to: .database) }
-        // A section that the loader is not given.
+        // A section that the loader does not get.
         if random.chance(1, in: 4) { [1, 2, 3].withView { writer.append($0, to: .manifest) } }
         writer.finish()
         var file: [UInt8] = []
@@ -56,13 +56,13 @@ struct StateFileFuzz: FuzzTarget {
             case 1: bytes.removeLast(bytes.count - position)
             case 2: bytes += (0...random.index(below: 5000)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             case 3:
-                // A block in the place of another.
+                // Copy one block over another.
                 let (from, to) = (random.index(below: bytes.count) & ~4095, position & ~4095)
                 if from + 4096 <= bytes.count && to + 4096 <= bytes.count {
                     bytes.replaceSubrange(to..<to + 4096, with: bytes[from..<from + 4096])
                 }
             case 4:
-                // A length, a number, a section.
+                // Overwrite a header field: a length, a number or a section.
                 let at = (position & ~4095) + [0, 4, 8, 12, 16, 24][random.index(below: 6)]
                 if at + 4 <= bytes.count {
                     let values: [UInt32] = [0, 1, 24, 4064, 1 << 20, .max, UInt32(truncatingIfNeeded: random.next())]
@@ -98,7 +98,7 @@ struct StateFileFuzz: FuzzTarget {
 }
 
 extension ByteView {
-    /// Hands out the bytes in pieces of any size.
+    /// Passes the bytes to `body` in chunks of random size.
     fileprivate func withPieces(_ random: inout RandomGenerator, _ body: (ByteView) -> Void) {
         var rest = self
         while !rest.isEmpty {

@@ -3,10 +3,10 @@ import Commands
 import Database
 import Simulator
 
-/// Records of a state machine while commands of all families change it, and what is loaded of them, damaged or not.
+/// Serializes a point-in-time view of a state machine while commands change it, and loads the result with and without damage.
 ///
-/// What must hold: a record has the digest of the state at its beginning, and so has what is loaded of it; damage that the blocks' hashes
-/// do not show is an error or makes a state that is sound; nothing crashes.
+/// Checks: the view and the loaded state have the digest that the state had when the view was opened; damage that the block
+/// hashes do not reveal gives an error or a valid state; nothing crashes.
 struct StateFuzz: FuzzTarget {
     private var met = FormCounts()
     var forms: FormCounts? { met }
@@ -36,7 +36,8 @@ struct StateFuzz: FuzzTarget {
         return .good
     }
 
-    /// Loads in pieces; what is wrong with the result. Where no digest is known, an error is as good as a sound state.
+    /// Loads the bytes in chunks and returns what is wrong with the result. Without a digest, an error is as acceptable as a
+    /// valid state.
     private static func load(
         _ bytes: ByteView, _ digest: Digest?, _ random: inout RandomGenerator, into loaded: inout StateMachine?
     ) -> String? {
@@ -58,7 +59,7 @@ struct StateFuzz: FuzzTarget {
         }
     }
 
-    /// The bytes with some changes in what the blocks carry, under right hashes.
+    /// A copy with some changes to the blocks' contents and with recomputed hashes.
     private static func damaged(_ view: ByteView, _ random: inout RandomGenerator) -> [UInt8] {
         let output = ByteBuffer()
         output.append(view.slice(0, StateFormat.prefixBytes))

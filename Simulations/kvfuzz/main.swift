@@ -1,10 +1,9 @@
-// kvfuzz: generated inputs for everything that reads bytes it does not trust.
+// kvfuzz: generates inputs for all code that reads untrusted bytes.
 //
 //     kvfuzz resp --inputs 1000000 --seed 1
 //
-// Each target is a function that makes input number `i` from the seed alone, runs the code under test on it and says
-// what went wrong, if anything: so any failure is replayed with `--first i --inputs 1`. A new target is one line in
-// `fuzzTargets` below and one file beside this one.
+// Each target generates input number `i` from the seed alone, runs the code under test on it and reports any failure. So `--first
+// i --inputs 1` replays a failure. A new target needs one line in `fuzzTargets` below and one file in this folder.
 
 import ArgumentParsing
 import Base
@@ -16,10 +15,10 @@ import Harness
     import Node
 #endif
 
-/// What a fuzz target says about one generated input.
+/// A fuzz target's result for one input.
 enum FuzzVerdict {
     case good
-    /// What did not hold, and the input that shows it.
+    /// The check that failed, and the input that caused it.
     case bad(String, input: [UInt8])
 }
 
@@ -27,7 +26,7 @@ enum FuzzVerdict {
 protocol FuzzTarget {
     init()
     mutating func run(_ random: inout RandomGenerator) -> FuzzVerdict
-    /// The forms of values that were read back so far; nil where none are.
+    /// The stored encodings that were read back so far; nil if the target does not track them.
     var forms: FormCounts? { get }
 }
 
@@ -104,7 +103,7 @@ func fuzz(_ name: String, _ target: any FuzzTarget, inputs: Int, seed: UInt64, f
     print("kvfuzz \(name): \(inputs) inputs of seed \(seed), all good")
     guard let forms = target.forms else { return 0 }
     print("  \(forms.summary)")
-    // So many inputs meet every form many times.
+    // This many inputs reach every encoding many times.
     if inputs < 10_000 || forms.missing.isEmpty { return 0 }
     complain("kvfuzz \(name): a form of values was never met: the generators lack what makes it\n")
     return 1

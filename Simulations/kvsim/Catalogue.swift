@@ -1,13 +1,13 @@
 import Harness
 import Simulator
 
-/// Plants each bug in turn, and counts the seeds until one breaks a promise.
+/// Plants each bug in turn, and counts the seeds until a check fails.
 struct Catalogue {
-    /// A bug that so many seeds don't find is a defect of the simulator.
+    /// If this many seeds do not find a bug, the simulator has a gap.
     static let seedsMax: UInt64 = 300
 
     private let request: Request
-    /// Where searches begin; each bug is searched for from each of them.
+    /// The first seed of each search. Every bug is searched for once from each.
     private let starts: [UInt64]
 
     init(_ request: Request) {
@@ -15,7 +15,7 @@ struct Catalogue {
         starts = (0..<request.count).map { request.first + $0 * 10_000 }
     }
 
-    /// Prints a row for each, as it is known. The exit code is 0 when all are found.
+    /// Prints a row for each bug as soon as its result is known. Returns exit code 0 if all were found.
     func run(_ faults: [Fault]) -> Int32 {
         if !request.isJSON { tell("| Bug | Seeds | Found by | What it does |\n|---|--:|---|---|\n") }
         var missed = 0
@@ -45,7 +45,7 @@ struct Catalogue {
         return Trial(request: request)
     }
 
-    /// The searches that have found it, the shortest first. They go on side by side, and only until their median is known.
+    /// The searches that found the bug, shortest first. They run in parallel, and only until their median is known.
     private func search(_ fault: Fault) -> [(seeds: UInt64, failure: Failure)] {
         var found: [UInt64: Failure] = [:]
         var done: UInt64 = 0

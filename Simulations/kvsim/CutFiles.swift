@@ -5,10 +5,10 @@ import Glibc
 import Node
 import Storage
 
-/// A snapshot as `kvctl snapshot take` leaves it: `manifest`, and `node-N.part` for each node that is in it.
+/// A snapshot directory written by `kvctl snapshot take`: `manifest`, and one `node-N.part` per node.
 struct CutFiles {
     let manifest: SnapshotManifest
-    /// In order of their nodes.
+    /// Sorted by node id.
     let parts: [SnapshotPartFile]
 
     /// Why a directory can't be used; names the file.
@@ -43,7 +43,7 @@ struct CutFiles {
         guard let stream = opendir(path) else { throw failure("can't read the directory", path) }
         defer { closedir(stream) }
         var names: [String] = []
-        // Only errno tells the end from an error.
+        // Only errno distinguishes the end of the directory from an error.
         errno = 0
         while let entry = readdir(stream) {
             names.append(

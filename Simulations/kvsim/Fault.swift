@@ -33,14 +33,15 @@ enum Fault: ArgumentValue {
         }
     }
 
-    /// What it would do to a user.
+    /// The bug's effect on a user.
     var effect: String { if case .code(let bug) = self { bug.effect } else { "" } }
 
     var argumentText: String { name }
 
     var switched: PlantedFault? { if case .switched(let fault) = self { fault } else { nil } }
 
-    /// Whether a broken promise is what this bug does. Of one in the code any is: the world is as it always is.
+    /// Whether this bug can explain the failed check. Any failure counts for a mutant, because it does not change the run's
+    /// options.
     func breaks(_ kind: Violation.Kind?) -> Bool {
         guard let kind, let switched else { return true }
         return switched.breaks.contains(kind)

@@ -2,15 +2,16 @@ import Base
 import Harness
 import Simulator
 
-/// Makes a failing run smaller for as long as it fails in the same way: shorter, with fewer nodes, kinds of clients, kinds of faults, and faults.
+/// Shrinks a failing run while it still fails in the same way: it shortens the run and removes nodes, kinds of clients, kinds of
+/// faults and individual faults.
 struct Shrinker {
-    /// Whatever is left out changes the course of events, so each smaller run gets several.
+    /// Any removal changes the sequence of events, so each smaller run is tried with several variants.
     private static let variants: UInt64 = 12
 
     private var request: Request
     private let signature: String
 
-    /// Prints the smallest run that was found, and how it ends. The exit code is that of the seed.
+    /// Prints the smallest failing run found and its timeline. Returns the seed's exit code.
     static func explain(_ request: Request) -> Int32 {
         let first = Trial(request: request).run()
         guard let signature = first.signature else { return fail("seed \(request.first) keeps all promises", 0) }
@@ -37,7 +38,7 @@ struct Shrinker {
         spareFaults()
     }
 
-    /// Those that struck behind the cause go without any change to the course before it.
+    /// Drops the last faults by binary search. Dropping those after the cause does not change anything before it.
     private mutating func spareFaults() {
         var most = Trial(request: request, isTraced: true).run().timeline.faults
         var least = 0
@@ -51,7 +52,7 @@ struct Shrinker {
         while case let half = options.duration.rawValue / 2_000_000, half >= 50, attempt({ $0.duration = .milliseconds(half) }) {}
     }
 
-    /// All of them at once, or else by halves.
+    /// Tries to remove all of them at once, then each half recursively.
     private mutating func omit(_ names: ArraySlice<String>) {
         if names.isEmpty || attempt({ $0.without += names }) || names.count == 1 { return }
         omit(names.prefix(names.count / 2))
@@ -62,7 +63,7 @@ struct Shrinker {
     private mutating func attempt(_ change: (inout Request) -> Void) -> Bool {
         var smaller = request
         change(&smaller)
-        // The step of a fork is another moment in a run that differs before it.
+        // The fork step is meaningless in a run that already differs before it.
         if smaller.faultsMax == request.faultsMax { smaller.fork = 0 }
         let outcome = Trial(request: smaller, variants: Shrinker.variants).run()
         guard outcome.signature == signature, let failure = outcome.failure else { return false }

@@ -1,25 +1,25 @@
 import PlantedFaults
 
-/// How many runs met each situation.
+/// How many runs reached each coverage mark.
 struct SituationCounts {
-    /// A situation, and the step at which a run can be forked in it.
+    /// A coverage mark, and the step at which the run can be forked there.
     typealias Moment = (name: String, step: UInt64?)
 
     private var runs: [String: Int] = [:]
 
-    /// Adds a run, by the names of what it met.
+    /// Adds a run, given the names of the marks that it reached.
     mutating func add(_ met: [String]) { for name in Set(met) { runs[name, default: 0] += 1 } }
 
-    /// The step at which a run met the rarest of what few of so many have met.
+    /// The step at which a run reached its rarest mark, if at most one in 20 of `total` runs has reached that mark.
     func rarest(of met: [Moment], in total: Int) -> UInt64? {
         let counted = met.compactMap { name, step in step.map { (runs: runs[name, default: 0], step: $0) } }
         return counted.filter { $0.runs * 20 <= total }.min { $0 < $1 }?.step
     }
 
-    /// Those that no run met.
+    /// The marks that no run reached.
     var missing: [CoverageMark] { CoverageMark.all.filter { runs[$0.name] == nil } }
 
-    /// - Parameter explains: with a line for each that was never met.
+    /// - Parameter explains: adds a line for each mark that was never reached.
     func summary(explains: Bool) -> String {
         let met = runs.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map { "\($0.key) \($0.value)" }
         return "\(met.count) of \(CoverageMark.all.count) situations met, in so many runs: " + met.joined(separator: ", ")

@@ -3,20 +3,21 @@ import Glibc
 import Harness
 import Simulator
 
-/// Runs of a request in a process of their own, one after the other until one fails. What searches vary is handed over in the environment.
+/// Runs a request's seeds one after another in a child process, until one fails. The parameters that searches vary are passed in
+/// the environment.
 struct Trial {
     private static let variable = "KVSIM_TRIAL"
 
     var request: Request
-    /// Courses of events for each seed, from the request's on.
+    /// The number of variants to run for each seed, starting with the request's.
     var variants: UInt64 = 1
     var isTraced = false
 
-    /// What such a process has said.
+    /// The parsed output of the child process.
     struct Outcome {
         private var current = Failure(seed: 0)
         private(set) var failure: Failure?
-        /// The line of the failed seed, or of the assertion that stopped it.
+        /// The report of the failed seed, or the message of the assertion that stopped it.
         private(set) var report: [String] = []
         private(set) var timeline = Timeline()
 
@@ -32,11 +33,11 @@ struct Trial {
 
         mutating func end(status: Int32) { if status != 0 { failure = current } }
 
-        /// What two runs share that fail in the same way: the promise, or the assertion.
+        /// Identifies the kind of failure: the failed check or the assertion message.
         var signature: String? { failure.map { $0.kind?.rawValue ?? report.first ?? "" } }
     }
 
-    /// Starts it; the number of its worker.
+    /// Starts the child process and returns its worker number.
     func start<Assignment>(in pool: inout WorkerPool<Assignment>, _ assignment: Assignment) -> Int {
         let fields: [String] = [
             "\(request.first)", "\(request.count)", "\(request.variant)", "\(variants)", request.nodes.map { "\($0)" } ?? "",
@@ -47,7 +48,7 @@ struct Trial {
         exit(fail("can't start a worker", 71))
     }
 
-    /// Starts it, and waits for its end.
+    /// Starts the child process and waits for it to exit.
     func run() -> Outcome {
         var (pool, outcome) = (WorkerPool<Void>(), Outcome())
         _ = start(in: &pool, ())
@@ -76,7 +77,7 @@ struct Trial {
         return Trial(request: request, variants: numbers[3], isTraced: fields[8] == "true")
     }
 
-    /// That process's main.
+    /// The child process's main function.
     func work() throws(BeginningError) -> Int32 {
         dup2(STDOUT_FILENO, STDERR_FILENO)
         _ = request.fault?.plant()

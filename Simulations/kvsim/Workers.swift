@@ -4,7 +4,7 @@ import Glibc
 import Harness
 import Simulator
 
-/// Which seeds a worker process runs: every `step`th from `next` on, below `end`. Handed over in the environment.
+/// The seeds that a worker process runs: every `step`th from `next`, below `end`. Passed in the environment.
 struct WorkerStride {
     static let variable = "KVSIM_WORKER"
     var next: UInt64
@@ -22,10 +22,11 @@ struct WorkerStride {
     var text: String { "\(WorkerStride.variable)=\(next),\(step),\(end)" }
 }
 
-/// A worker's main: runs its seeds, and marks each line for the parent. "=N V F" says that variant V of seed N begins, forked at step F, "!K" that it broke
-/// promise K, "~F" which forms of values it read back, "^S" which situations it met.
+/// A worker's main function. It runs its seeds and prefixes lines for the parent. "=N V F" starts variant V of seed N, forked at
+/// step F. "!K" says that check K failed, "~F" lists the encodings read back, and "^S" lists the coverage marks reached.
 ///
-/// A seed that meets what few others have met is run again up to that moment, and goes on in other ways: what is rare has rare company.
+/// A seed that reaches a rare coverage mark is replayed up to that step and continued with other variants, because other rare
+/// states are likely to be nearby.
 func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> Int32 {
     var seed = stride.next
     var met = SituationCounts()
@@ -47,7 +48,7 @@ func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> 
 }
 
 private func run(_ seed: UInt64, _ request: Request) throws(BeginningError) -> [SituationCounts.Moment] {
-    // Without a buffer: a seed may stop the process.
+    // Write unbuffered, because a failed assertion stops the process.
     tell("=\(seed) \(request.variant) \(request.fork)\n")
     let simulation = try request.simulation(seed: seed)
     let report = simulation.run()
@@ -59,17 +60,17 @@ private func run(_ seed: UInt64, _ request: Request) throws(BeginningError) -> [
     return found.enumerated().map { ($1, $0 < simulation.moments.count ? simulation.moments[$0] : nil) }
 }
 
-/// A run, and the promise that it broke.
+/// A run and the check that it failed.
 struct Failure {
     var seed: UInt64
     var variant: UInt64 = 0
     var fork: UInt64 = 0
-    /// Nil when a node stopped itself, and the process with it, because an invariant did not hold.
+    /// Nil if an assertion in a node failed and stopped the process.
     var kind: Violation.Kind?
 }
 
 extension Failure {
-    /// Of the run whose beginning a worker has announced with these numbers.
+    /// Parses a worker's announcement of a run: seed, variant and fork step.
     init?(announced text: Substring) {
         let numbers = text.split(separator: " ").compactMap { UInt64($0) }
         guard numbers.count == 3 else { return nil }
@@ -84,7 +85,7 @@ struct Workers {
         var failures: [Failure] = []
         var forms = FormCounts()
         var situations = SituationCounts()
-        /// Runs besides the one of each seed.
+        /// The number of forked runs, in addition to one run per seed.
         var forks = 0
 
         var runs: String { "\(seeds) seeds" + (forks == 0 ? "" : " and \(forks) forks") }
@@ -93,12 +94,12 @@ struct Workers {
     private let request: Request
     private var outcome = Outcome()
     private var pool = WorkerPool<WorkerStride>()
-    /// The run that each worker is at.
+    /// Each worker's current run.
     private var runs: [Int: Failure] = [:]
 
     init(_ request: Request) { self.request = request }
 
-    /// Runs everything. Every worker that dies is replaced by one that goes on behind the seed it died of.
+    /// Runs all seeds. A worker that dies is replaced by one that continues with its next seed.
     func run() -> Outcome {
         var copy = self
         return copy.runAll()

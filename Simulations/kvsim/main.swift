@@ -1,12 +1,12 @@
-// kvsim: whole clusters in one thread, from one number.
+// kvsim: simulates whole clusters in one thread, each from one seed.
 //
 //     kvsim 1 --count 1000 --jobs 2
 //     kvsim 17 --trace
 //     kvsim 1 --count 100 --from backup
 //
-// A seed decides everything: the cluster, its options, what fails when, what the clients do. Each seed prints one line; one
-// that breaks a promise says which, and is replayed with its number. Seeds run in worker processes (`Workers`), so that a node
-// that stops itself because an invariant does not hold is one failed seed and not the end of the run.
+// A seed determines everything: the cluster, its options, the faults and the clients' commands. Each seed prints one line. A
+// failed seed names the failed check and can be replayed by its number. Seeds run in worker processes (`Workers`), so a failed
+// assertion in a node fails one seed and does not end the whole run.
 
 import ArgumentParsing
 import Base
@@ -18,38 +18,38 @@ import Simulator
 
 extension HistoryForm: ArgumentValue {}
 
-/// What the command line asks for.
+/// The parsed command line.
 struct Request {
     var first: UInt64
     var count: UInt64
-    /// Another course of events with the same options.
+    /// Selects a different sequence of random events with the same options.
     var variant: UInt64 = 0
-    /// The step from which it is another; 0 for all of it.
+    /// The step at which the variant takes over; 0 for the start.
     var fork: UInt64 = 0
     var faultsMax: Int?
     var nodes: Int?
     var duration: Nanoseconds?
     var fault: Fault?
-    /// Always with clients that wait, move amounts, listen or keep what they read.
+    /// Whether every run has stateful clients (blocking, bank, pub/sub or caching clients).
     var crowd: Bool
-    /// Nothing fails, and little happens.
+    /// Whether the runs have no faults and very little traffic.
     var isQuiet: Bool
-    /// Where the cut lies that each run goes on from, and what was read there.
+    /// The directory of the snapshot that each run starts from, and its contents.
     var directory: String?
     var cut: CutFiles?
     var isJSON: Bool
     var jobs: Int
     /// Names of `Omission`s.
     var without: [String]
-    /// Where the history of the one seed is written.
+    /// The file that the history of a single seed is written to.
     var historyPath: String?
     var historyForm: HistoryForm
-    /// Where a search of the catalogue gives up.
+    /// The number of seeds after which a catalogue search gives up.
     var seedsMax: UInt64
 
     private var planted: PlantedFault? { fault?.switched }
 
-    /// What makes a run besides its seed, as options.
+    /// The command line options that, together with a seed, reproduce a run.
     var shape: String {
         var text = ""
         if variant != 0 { text += " --variant \(variant)" }
@@ -65,13 +65,13 @@ struct Request {
         return text
     }
 
-    /// What the run of one seed is like.
+    /// The options of one seed's run.
     func options(seed: UInt64) -> RunOptions {
         var options = RunOptions(
             seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
-        // The log of a real cluster has orders to scripts for stretches of this length.
+        // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
         return options
@@ -87,7 +87,7 @@ struct Request {
     }
 }
 
-/// Runs one seed here and prints its line.
+/// Runs one seed in this process and prints its line.
 func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningError) -> RunReport {
     let simulation = try request.simulation(seed: seed)
     if trace { simulation.tracer = { tell($0 + "\n") } }
@@ -102,7 +102,7 @@ func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningErr
 }
 
 func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
-    // Whatever is wrong with a cut is told once and not by every worker.
+    // Report an unusable snapshot once here, instead of in every worker.
     if request.cut != nil { _ = try request.simulation(seed: request.first) }
     let outcome: Workers.Outcome
     if trace || request.historyPath != nil {
@@ -116,7 +116,7 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     }
     if let fault = request.fault { return judge(outcome, fault) }
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
-    // So many seeds meet every form and situation many times, where nothing keeps them from it.
+    // This many seeds with default options reach every encoding and coverage mark many times.
     let isLong = outcome.seeds >= 1000 && request.shape.isEmpty
     if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.situations.summary(explains: isLong))\n") }
     if outcome.failures.isEmpty {
@@ -136,7 +136,7 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     return 1
 }
 
-/// Says whether a planted bug was found: by a promise that it can break, or by a node's own invariants.
+/// Reports whether a planted bug was found, by one of its expected checks or by an assertion in a node.
 func judge(_ outcome: Workers.Outcome, _ planted: Fault) -> Int32 {
     let isExpected = { (failure: Failure) in planted.breaks(failure.kind) }
     let found = outcome.failures.filter(isExpected)
@@ -151,14 +151,14 @@ func judge(_ outcome: Workers.Outcome, _ planted: Fault) -> Int32 {
     return others.isEmpty ? 0 : 1
 }
 
-/// Which promises were broken, and how often.
+/// Lists the failed checks with their counts.
 func kinds(_ failures: [Failure]) -> String {
     var counts: [String: Int] = [:]
     for failure in failures { counts[failure.kind?.rawValue ?? "invariant", default: 0] += 1 }
     return counts.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
 }
 
-/// Reads the cut that is asked for, and runs.
+/// Validates the request, loads its snapshot if it has one, and runs it.
 func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) -> Int32 {
     var request = request
     if request.count > 1 || isCatalogue, request.first > 1 << 63 {
@@ -202,7 +202,7 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     }
 }
 
-/// A cut that can't be used (EX_DATAERR).
+/// The exit code for an unusable snapshot (EX_DATAERR).
 let badCutExitCode: Int32 = 65
 
 func fail(_ text: String, _ code: Int32) -> Int32 {

@@ -1,22 +1,22 @@
 import Base
 
-/// Takes times, and figures of an implementation, out of the replies of XPENDING and XINFO.
+/// Removes times and implementation-specific numbers from the replies of XPENDING and XINFO.
 enum StreamTimes {
     private static let left: Set<Word> = [
         "idle".word, "inactive".word, "seen-time".word, "active-time".word, "radix-tree-keys".word, "radix-tree-nodes".word,
     ]
 
-    /// How far a group is, which Redis reckons otherwise from 7.2.7 on.
+    /// The fields for a group's progress, which Redis computes differently from 7.2.7 on.
     static let progress: Set<Word> = ["entries-read".word, "lag".word]
 
-    /// The reply without them, or without other fields.
+    /// The reply without the fields in `left`.
     static func without(_ node: ReplyNode, _ left: Set<Word> = left) -> ReplyNode {
         guard node.isAggregate else { return node }
         var result = node
         result.elements = []
         var index = 0
         while index < node.elements.count {
-            // Fields stand in pairs; a consumer that the group of a summary has may be named alike, and is not at an even place.
+            // Field names are at even positions. A consumer in a summary may have the same name, but is not at an even position.
             if index % 2 == 0, index + 1 < node.elements.count, left.contains(node.elements[index].text) {
                 index += 2
                 continue
@@ -24,7 +24,7 @@ enum StreamTimes {
             result.elements.append(without(node.elements[index], left))
             index += 1
         }
-        // Deliveries: identifier, consumer, time, count; or without the consumer.
+        // A pending entry is id, consumer, time and count, or the same without the consumer.
         let types = result.elements.map(\.type)
         let (text, number) = (UInt8(ascii: "$"), UInt8(ascii: ":"))
         if types == [text, text, number, number] { result.elements[2].text = [] }
@@ -33,7 +33,7 @@ enum StreamTimes {
     }
 }
 
-/// Compares the places of GEOSEARCH and its relatives.
+/// Compares the results of GEOSEARCH and related commands.
 enum PlacesRule {
     static func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         guard ours.isAggregate, ours.elements.count == theirs.elements.count else { return false }
@@ -42,13 +42,14 @@ enum PlacesRule {
         return zip(mine, other).allSatisfy { $0.name == $1.name && ReplyRule.sameNumbers($0.place, $1.place) }
     }
 
-    /// Whether as many places came within COUNT, though perhaps not the same of those at one distance.
+    /// Whether both replies to a query with COUNT have the same length. They may have chosen differently among equidistant
+    /// members.
     static func areTied(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         ours.isAggregate && ours.type == theirs.type && ours.elements.count == theirs.elements.count
             && step.words.contains { $0.lowercasedText == "count" }
     }
 
-    /// Whether two replies differ in the last digits of long fractions alone.
+    /// Whether two replies differ only in the last digits of long floating-point numbers.
     static func differInLastDigits(_ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         guard ours.type == theirs.type, ours.isNull == theirs.isNull, ours.elements.count == theirs.elements.count else {
             return false
@@ -69,14 +70,14 @@ enum PlacesRule {
 
 /// Compares what SORT returns.
 enum SortedRule {
-    /// The order is open for sets that are not sorted, and among equal weights of texts.
+    /// The order is unspecified for unsorted sets, and among equal weights with ALPHA.
     static func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         let words = step.words.map(\.lowercasedText)
         guard ours.elements.count == theirs.elements.count else { return false }
         guard let by = words.lastIndex(of: "by"), by + 1 < words.count else { return false }
         let isUnsorted = !words[by + 1].contains("*")
         guard isUnsorted || words.contains("alpha") else { return false }
-        // Which elements come within the limits hangs on the order.
+        // Which elements fall within LIMIT depends on that order.
         return words.contains("limit") || ReplyRule.sorted(ours.elements) == ReplyRule.sorted(theirs.elements)
     }
 }

@@ -1,26 +1,26 @@
 import Base
 import RESP
 
-/// A difference that is meant: its rule. What the reader is told about it stands in docs/reference/differences.md under the same
-/// name; a test compares the two lists.
+/// The rule that recognizes an intended difference from Redis. docs/reference/differences.md documents it under the same name,
+/// and a test compares the two lists.
 package struct KnownDifference: Sendable {
-    /// What was replied, and what is known about it.
+    /// A command with both replies.
     package struct Case {
         package var step: Step
         package var ours: ReplyNode
         package var theirs: ReplyNode
-        /// The answer to the question asked before the step, where one was.
+        /// The reply to the query sent before the step, if there was one.
         package var before: ReplyNode?
     }
 
     package var name: String
-    /// The commands it is about, as COMMAND has their names. Empty: any.
+    /// The commands that it applies to, named as in COMMAND. Empty means any command.
     package var commands: [String]
-    /// Whether it is one of versions: the peer is Redis 7.0, Coracle speaks 7.2.
+    /// Whether it is due to Redis versions: the reference server is Redis 7.0, and Coracle implements 7.2.
     package var isOfVersions: Bool
-    /// Whether the two sides may hold different data afterwards, so that the sequence ends.
+    /// Whether the two sides may hold different data afterwards, which ends the sequence.
     package var endsSequence: Bool
-    /// Whether this is it. nil: the rules of comparison allow for it everywhere, or the generator stays away from it.
+    /// Recognizes the difference. Nil if the comparison rules always allow it or the generator avoids it.
     package var applies: (@Sendable (Case) -> Bool)?
 
     init(
@@ -34,7 +34,7 @@ package struct KnownDifference: Sendable {
         self.applies = applies
     }
 
-    /// All of them.
+    /// All known differences.
     package static let all: [KnownDifference] = [
         KnownDifference("random-count-limit", ["srandmember", "hrandfield", "zrandmember"]) {
             $0.ours.isError && $0.step.words.count > 2 && ($0.step.words[2].withView { parseInteger($0) } ?? 0) < -(1 << 24)
@@ -85,7 +85,7 @@ package struct KnownDifference: Sendable {
         },
         KnownDifference("geo-ties", searches) { PlacesRule.areTied($0.step, $0.ours, $0.theirs) },
         KnownDifference("geo-last-digits", []) {
-            // Distances can be stored as scores, and come back from there. Other arithmetic has no such excuse.
+            // Distances can be stored as scores and read back. All other arithmetic must match exactly.
             let rule = ShapeTable.rule(of: $0.step)
             return (rule == .scores || rule == .places || $0.step.name == "geodist") && !ReplyRule.sameNumbers($0.ours, $0.theirs)
                 && PlacesRule.differInLastDigits($0.ours, $0.theirs)
@@ -109,14 +109,14 @@ package struct KnownDifference: Sendable {
         KnownDifference("strict-cursors", ["scan", "hscan", "sscan", "zscan"], isOfVersions: true) {
             let place = $0.step.name == "scan" ? 1 : 2
             guard $0.theirs.text == "ERR invalid cursor".word, place < $0.step.words.count else { return false }
-            // What the C library's strtoul reads as a number.
+            // These are the cursors that the C library's strtoul accepts as numbers.
             let cursor = $0.step.words[place]
             return cursor.isEmpty || (cursor.withView { parseInteger($0) } ?? 0) < 0
         },
         KnownDifference("zrank-withscore", ["zrank", "zrevrank"], isOfVersions: true) { $0.step.words.count > 3 },
     ]
 
-    /// The first that explains two replies.
+    /// The first known difference that explains the two replies.
     package static func explain(_ found: Case) -> KnownDifference? {
         all.first { $0.applies?(found) == true && ($0.commands.isEmpty || $0.commands.contains(fullName(found.step))) }
     }
@@ -130,19 +130,19 @@ package struct KnownDifference: Sendable {
         "geosearch", "georadius", "georadius_ro", "georadiusbymember", "georadiusbymember_ro",
     ]
 
-    // MARK: order by name
+    // MARK: lexicographic order
 
     private static let lexical = [
         "zrange", "zrangestore", "zrangebylex", "zrevrangebylex", "zlexcount", "zremrangebylex",
     ]
 
-    /// Whether a command orders by name.
+    /// Whether a command uses lexicographic order.
     package static func isLexical(_ step: Step) -> Bool {
         guard lexical.contains(step.name) else { return false }
         return step.name.contains("lex") || step.words.contains { $0.lowercasedText == "bylex" }
     }
 
-    /// Whether members with their scores don't all have the same one.
+    /// Whether a WITHSCORES reply has more than one distinct score.
     private static func hasMixedScores(_ reply: ReplyNode) -> Bool {
         let scores = ReplyRule.pairs(reply.elements).map { $0[1] }
         return scores.contains { $0 != scores[0] }

@@ -1,16 +1,17 @@
 import Base
 import RESP
 
-/// Judges replies of random choice: that what was chosen was there, how much of it, and that it is distinct where that is promised.
+/// Checks replies that are chosen at random: the elements existed, their number is right, and they are distinct where Redis
+/// guarantees that.
 struct RandomChoice {
     var elements: ReplyRule.Elements
-    /// The word that asks for both halves.
+    /// The option that also returns values or scores, such as WITHSCORES.
     var option: String?
     var step: Step
-    /// The whole collection as it was before, on our side.
+    /// The whole collection in Coracle before the command.
     var before: ReplyNode
 
-    /// What is wrong with the replies; nil when nothing is.
+    /// Describes what is wrong with the replies; nil if they are valid.
     func judge(_ ours: ReplyNode, _ theirs: ReplyNode) -> String? {
         if ours == theirs { return nil }
         guard ours.type == theirs.type, ours.isNull == theirs.isNull, !ours.isError, !ours.isNull else {
@@ -40,7 +41,7 @@ struct RandomChoice {
     private var all: [[[UInt8]]] { elements.isPaired ? ReplyRule.pairs(before.elements) : before.elements.map { [$0.text] } }
     private var size: Int { all.count }
 
-    /// Whether an element, or its first half, was there.
+    /// Whether an element existed, with its value or score if one is given.
     private func contains(_ element: [[UInt8]]) -> Bool {
         for one in all where one[0] == element[0] {
             if element.count < 2 || element[1] == one[1] { return true }
@@ -51,14 +52,14 @@ struct RandomChoice {
     }
 }
 
-/// All calls of one scan together.
+/// The combined results of a full scan.
 struct WholeScan: Equatable {
     /// The reply that ended it early.
     var failure: ReplyNode?
-    /// Every element once, with its second half where it has one.
+    /// Every distinct element, with its value or score if it has one.
     var found: [[UInt8]: [UInt8]] = [:]
 
-    /// Whether both sides found the same.
+    /// Whether both sides found the same elements.
     func agrees(_ other: WholeScan, _ elements: ReplyRule.Elements) -> Bool {
         if self == other { return true }
         guard failure == other.failure, found.count == other.found.count else { return false }
@@ -69,7 +70,7 @@ struct WholeScan: Equatable {
         }
     }
 
-    /// For messages.
+    /// A description for error messages.
     var description: String {
         if let failure { return failure.description }
         let lines = found.sorted { $0.key.lexicographicallyPrecedes($1.key) }

@@ -1,19 +1,19 @@
 import Base
 import RESP
 
-/// A reply with every byte that tells it from another: what `RESP.Reply` folds together (the two nulls of RESP2, ways to write a
-/// number) stays apart here.
+/// A parsed reply that keeps every distinguishing byte. Unlike `RESP.Reply`, it tells apart the two nulls of RESP2 and different
+/// spellings of a number.
 package struct ReplyNode: Equatable, Sendable {
     /// The first byte: `+ - : $ * _ , # % ~ …`.
     package var type: UInt8
     /// The text of a status, error, number or string.
     package var text: [UInt8] = []
-    /// Elements; keys and values in turn for a map.
+    /// The elements. For a map, keys and values alternate.
     package var elements: [ReplyNode] = []
     /// `$-1` and `*-1`.
     package var isNull = false
 
-    /// Reads a whole reply; nil when the bytes are none, or more than one.
+    /// Parses a reply; nil unless the bytes are exactly one complete reply.
     package init?(_ bytes: [UInt8]) {
         var position = 0
         guard let node = ReplyNode(bytes, &position), position == bytes.count else { return nil }
@@ -48,17 +48,17 @@ package struct ReplyNode: Equatable, Sendable {
 
     /// Whether this is an error.
     package var isError: Bool { type == UInt8(ascii: "-") || type == UInt8(ascii: "!") }
-    /// Whether this has elements, or could have.
+    /// Whether this is a non-null array, set, push or map.
     package var isAggregate: Bool { "*~>%".utf8.contains(type) && !isNull }
     /// The value of an integer reply.
     package var integer: Int64? { type == UInt8(ascii: ":") ? text.withView { parseInteger($0) } : nil }
-    /// The number that a string or double spells.
+    /// The numeric value of a string or double.
     package var number: Double? {
         if type == UInt8(ascii: ",") || type == UInt8(ascii: "$"), !isNull { return text.withView { parseDouble($0) } }
         return nil
     }
 
-    /// The reply as redis-cli shows it, with the types that it hides.
+    /// The reply in a format like redis-cli's, but with the RESP type of each element.
     package var description: String { lines(indent: "").joined(separator: "\n") }
 
     private func lines(indent: String) -> [String] {

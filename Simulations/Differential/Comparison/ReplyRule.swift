@@ -1,6 +1,6 @@
 import Base
 
-/// How much of a reply Redis promises.
+/// How strictly a reply is compared, according to what Redis guarantees.
 package enum ReplyRule: Sendable, Equatable {
     /// Every byte.
     case exact
@@ -8,25 +8,25 @@ package enum ReplyRule: Sendable, Equatable {
     case unordered
     /// Pairs of key and value, in any order.
     case unorderedPairs
-    /// Strings that are numbers may be written in another way.
+    /// Numbers in strings may be formatted differently.
     case scores
-    /// A time that goes on while the other side works.
+    /// A time, which advances between the runs on the two sides.
     case remaining
-    /// Times in places that stream commands have for them are left out.
+    /// The time fields of stream replies are ignored.
     case streamTimes
-    /// Places: in any order where none is asked for, numbers written in any way.
+    /// Geo results: in any order unless one is requested, with numbers in any format.
     case places
-    /// The order is open where elements weigh the same.
+    /// SORT: elements of equal weight may come in any order.
     case sorted
-    /// Of a script: the replies of the commands that it called stand in it.
+    /// A script's reply, which contains the replies of the commands that it called.
     case script
-    /// The bytes are an implementation's; that each side understands the other's is found out by asking.
+    /// DUMP: the bytes are implementation-specific, so each side must restore the other's payload instead.
     case dump
     /// Any key of the database.
     case randomKey
-    /// Elements of a collection, chosen at random; `option` asks for the second half of each.
+    /// Random elements of a collection. `option` also returns each one's value or score.
     case choice(Elements, option: String?)
-    /// As `choice`, and the elements are gone afterwards.
+    /// Like `choice`, but the elements are removed.
     case pop
     /// A cursor and some elements: all calls of a whole scan together return every element.
     case scan(Elements)
@@ -45,11 +45,11 @@ package enum ReplyRule: Sendable, Equatable {
             }
         }
 
-        /// Whether an element has two halves.
+        /// Whether each element has a value or score.
         var isPaired: Bool { self == .pairs || self == .scores }
     }
 
-    /// Whether a step with this rule is run by itself: what follows it hangs on its reply.
+    /// Whether a step with this rule cannot be pipelined, because the next commands depend on its reply.
     var isAlone: Bool {
         switch self {
         case .scan, .dump: true
@@ -57,9 +57,9 @@ package enum ReplyRule: Sendable, Equatable {
         }
     }
 
-    /// Whether two replies that differ in their bytes agree under a rule that needs no questions.
+    /// Whether two replies with different bytes agree, for rules that need no extra queries.
     func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
-        // A number in place of an error, one null in place of another: never.
+        // Replies of different types never agree, nor do different kinds of null or different errors.
         guard ours.type == theirs.type, ours.isNull == theirs.isNull, !ours.isError else { return false }
         switch self {
         case .exact, .randomKey, .choice, .pop, .scan: return ours == theirs
@@ -105,7 +105,7 @@ package enum ReplyRule: Sendable, Equatable {
         return ours == theirs || (ours.isNaN && theirs.isNaN)
     }
 
-    /// No two deadlines of a sequence are nearer to one another than twice what is allowed here.
+    /// Any two expiry times in a sequence differ by more than twice the tolerance used here.
     private static func sameTime(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         if ours.isAggregate {
             return ours.elements.count == theirs.elements.count

@@ -1,7 +1,7 @@
 import Base
 
-/// Compares what scripts return. The reply of a command may stand anywhere in it, and is compared as loosely as the commands that were called
-/// allow.
+/// Compares script results. A command's reply may appear anywhere in a result, so the whole result is compared as loosely as the
+/// called commands require.
 enum ScriptRule {
     static func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         let commands = ScriptShapes.commands(of: step)
@@ -12,12 +12,12 @@ enum ScriptRule {
         return text(ours, isUnordered, rules.contains(.scores)) == text(theirs, isUnordered, rules.contains(.scores))
     }
 
-    /// Whether a script gets a map from a command whose pairs have an order elsewhere: Lua's tables have none.
+    /// Whether a script gets a map from a command whose pairs are normally ordered. Lua tables have no order.
     private static func givesMap(_ step: Step) -> Bool {
         step.name == "lcs" && step.words.contains { $0.lowercasedText == "idx" }
     }
 
-    /// What two replies have in common that agree.
+    /// A normalized form that is equal for replies that agree.
     private static func text(_ node: ReplyNode, _ isUnordered: Bool, _ hasNumbers: Bool) -> [UInt8] {
         if node.isAggregate {
             let parts = node.elements.map { text($0, isUnordered, hasNumbers) }

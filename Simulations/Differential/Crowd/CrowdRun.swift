@@ -4,21 +4,21 @@ import Base
 package protocol CrowdSubject: AnyObject {
     /// Drops all data and all connections, and opens new ones.
     func begin(_ sequence: CrowdSequence) throws(SubjectError)
-    /// Whether a connection has no reply yet to what it sent.
+    /// Whether a connection is still waiting for a reply.
     func isWaiting(_ connection: Int) -> Bool
-    /// Sends a command and waits until nothing more follows from it. Returns what came to each connection.
+    /// Sends a command and waits until it has taken full effect. Returns what each connection received.
     func run(_ step: CrowdStep) throws(SubjectError) -> [[[UInt8]]]
-    /// The reply to a command of a connection that is not one of the crowd's.
+    /// The reply to a command sent on a separate control connection.
     func ask(_ step: Step) throws(SubjectError) -> [UInt8]
 }
 
-/// Holds two servers against each other, command by command: what is replied, and to whom.
+/// Runs a multi-connection sequence (a "crowd") on two servers, and compares what each connection receives after every command.
 package final class CrowdRun {
     private let coracle: any CrowdSubject
     private let peer: any CrowdSubject
-    /// Alters what Coracle's connections get, to show that the comparison sees it.
+    /// Alters the output of Coracle's connections, to prove that the comparison detects it.
     package var plant: (@Sendable ([[[UInt8]]]) -> [[[UInt8]]])?
-    /// Commands that were compared, those that waited, and those that were served later.
+    /// The numbers of commands compared, of commands that blocked, and of deliveries to a connection other than the sender.
     package private(set) var compared = 0
     package private(set) var waited = 0
     package private(set) var served = 0
@@ -33,7 +33,7 @@ package final class CrowdRun {
         try peer.begin(sequence)
         try coracle.begin(sequence)
         for (index, step) in sequence.steps.enumerated() {
-            // Who waits says nothing.
+            // A blocked connection sends nothing.
             if peer.isWaiting(step.connection) { continue }
             let theirs = CrowdRun.ordered(try peer.run(step))
             var ours = CrowdRun.ordered(try coracle.run(step))
@@ -50,14 +50,14 @@ package final class CrowdRun {
         return nil
     }
 
-    /// Whether something is a message that a client listens to, and no reply.
+    /// Whether the bytes are a pub/sub message and not a reply.
     package static func isMessage(_ reply: [UInt8]) -> Bool {
         guard let kind = ReplyNode(reply)?.elements.first?.text else { return false }
         return ["message", "pmessage"].contains(String(decoding: kind, as: UTF8.self))
     }
 
-    /// What came to each connection, without what differs between Redis 7.0 and 7.2. The older one sends a client its own message ahead of the reply to
-    /// PUBLISH, and has another error for who waits as the reader of a group that goes.
+    /// Normalizes what each connection received, to hide differences between Redis 7.0 and 7.2. Redis 7.0 sends a client its own
+    /// message before the reply to PUBLISH, and gives a different error to a blocked reader whose group is deleted.
     private static func ordered(_ replies: [[[UInt8]]]) -> [[[UInt8]]] {
         replies.map { all in all.filter { !isMessage($0) }.map(withoutVersion) + all.filter(isMessage) }
     }
@@ -98,7 +98,7 @@ package final class CrowdRun {
         }
     }
 
-    /// A difference as it is shown.
+    /// Formats a difference for the report.
     package static func report(_ title: String, _ sequence: CrowdSequence, _ mismatch: Mismatch) -> String {
         let steps = sequence.steps.map { "    " + $0.line }
         let lines =

@@ -5,7 +5,7 @@ package struct CrowdStep: Equatable, Sendable {
     package var connection: Int
     /// A word `%3` stands for the id that the server gave connection 3.
     package var words: [Word]
-    /// Whether its wait is over by itself soon.
+    /// Whether it blocks with a short timeout.
     package var endsSoon = false
 
     package init(_ connection: Int, _ text: String, endsSoon: Bool = false) {
@@ -14,12 +14,12 @@ package struct CrowdStep: Equatable, Sendable {
         self.endsSoon = endsSoon
     }
 
-    /// As it is shown.
+    /// The step as shown in reports.
     package var line: String { "[\(connection)] " + Step(words).line }
 }
 
-/// Commands of several connections in one order: transactions, commands that wait for data, and channels. Each is sent when everything is over that
-/// followed from the one before.
+/// A "crowd": a sequence of commands on several connections, with transactions, blocking commands and pub/sub. Each command is
+/// sent once the previous one has taken full effect.
 package struct CrowdSequence: Equatable, Sendable {
     package var number: Int
     package var isVersionThree: Bool
@@ -42,7 +42,7 @@ package struct CrowdSequence: Equatable, Sendable {
         steps = (0..<length).map { _ in drawer.draw() }
     }
 
-    /// What shows the state in the end.
+    /// The commands that compare the final state.
     package static let last: [Step] =
         ["l0", "l1", "l2"].map { Step("lrange \($0) 0 -1") } + ["z0", "z1"].map { Step("zrange \($0) 0 -1 withscores") }
         + [Step("xrange s0 - +"), pending, Step("mget c0 c1"), Step("dbsize")]
@@ -57,12 +57,12 @@ package struct CrowdSequence: Equatable, Sendable {
     ])
 }
 
-/// Draws the commands of a crowd.
+/// Generates the commands of a multi-connection sequence.
 private struct CrowdDrawer {
     var random: RandomGenerator
     let isVersionThree: Bool
     let connections: Int
-    /// Which connections have sent MULTI, as far as that can be known here.
+    /// Which connections are inside MULTI, as far as the generator can know.
     private var isGathering: [Bool]
     /// Which have sent SUBSCRIBE or PSUBSCRIBE.
     private var mayListen: [Bool]
@@ -89,15 +89,15 @@ private struct CrowdDrawer {
         switch random.index(below: 20) {
         case 0...5: return CrowdStep(connection, put())
         case 6...11:
-            // Somebody has to go on.
+            // Connection 0 never blocks, so the sequence can always continue.
             if connection == 0 { return CrowdStep(connection, put()) }
-            // In a transaction nobody waits, and what would end by itself has ended.
+            // A command in a transaction does not block. One with a short timeout ends before the next step.
             let endsSoon = random.chance(1, in: 8)
             return CrowdStep(connection, wait(endsSoon ? "0.01" : "0", endsSoon ? 10 : 0), endsSoon: endsSoon)
         case 12...15: return CrowdStep(connection, transaction(connection))
         case 16: return CrowdStep(connection, channel(connection))
         case 17:
-            // Of the same node, where there are three.
+            // Choose a connection that is on the same node in a three-node cluster.
             let others = (0..<connections).filter { $0 % 3 == connection % 3 }
             let other = others[random.index(below: others.count)]
             return CrowdStep(connection, "client unblock %\(other) " + pick("", "timeout", "error"))
@@ -106,7 +106,7 @@ private struct CrowdDrawer {
         }
     }
 
-    /// A script or a function, which may stand in a transaction.
+    /// A script or function command, which may be inside a transaction.
     private mutating func script(_ connection: Int) -> CrowdStep {
         switch random.index(below: 10) {
         case 0...1:
@@ -131,7 +131,7 @@ private struct CrowdDrawer {
         "#!lua name=crowd\nredis.register_function('crowd',function(k,a)return{redis.call('getset',k[1],a[1]),redis.call('rpush','l0',a[1])}end)"
             .utf8)
 
-    /// Data that somebody may wait for.
+    /// A write that may unblock a client.
     private mutating func put() -> String {
         switch random.index(below: 14) {
         case 0...3: return pick("rpush", "lpush") + " \(list()) \(value())"
@@ -145,14 +145,16 @@ private struct CrowdDrawer {
         case 11: return pick("rename", "copy", "renamenx") + " \(key()) \(key())"
         case 12: return "eval return{redis.call('rpush',KEYS[1],'a','b'),redis.call('lpop',KEYS[1])} 1 \(list())"
         default:
-            // Where SORT puts a list in the place of another value, Redis serves nobody who waits for one.
+            // Delete the target first: if SORT replaces another value with a list, Redis does not serve the clients blocked on
+            // it.
             let sort = "redis.call('sort',KEYS[1],'alpha','store',KEYS[2])"
             return "eval redis.call('del',KEYS[2])return(\(sort)) 2 \(list()) \(list())"
         }
     }
 
     private mutating func wait(_ seconds: String, _ milliseconds: Int) -> String {
-        // Of several keys that hold something Redis 7.0 takes the one that changed first, 7.2 the first in the command: only one is ever filled.
+        // If several keys are non-empty, Redis 7.0 pops from the one that changed first, and 7.2 from the first in the command.
+        // So only one of the keys is ever filled.
         let keys = (random.chance(1, in: 3) ? "l9 " : "") + list()
         let sets = (random.chance(1, in: 3) ? "z9 " : "") + sortedSet()
         switch random.index(below: 14) {
@@ -192,7 +194,7 @@ private struct CrowdDrawer {
         }
     }
 
-    /// Before Redis 7.2 a client's own message stands in the middle of the reply to its EXEC.
+    /// Before Redis 7.2, a client's own message appears in the middle of the reply to its EXEC.
     private func getsOwnMessageWithinReply(_ connection: Int) -> Bool { isGathering[connection] && mayListen[connection] }
 
     private mutating func channel(_ connection: Int) -> String {
@@ -200,7 +202,7 @@ private struct CrowdDrawer {
         case 0...1:
             mayListen[connection] = true
             return pick("subscribe n0", "subscribe n1", "subscribe n0 n1", "psubscribe n*", "psubscribe n*")
-        // All channels at once are left in no certain order.
+        // Name the channels, because UNSUBSCRIBE without arguments replies in an unspecified order.
         case 2: return pick("unsubscribe n1 n0", "punsubscribe", "unsubscribe n0")
         default:
             if getsOwnMessageWithinReply(connection) { return "ping" }

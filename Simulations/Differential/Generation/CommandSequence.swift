@@ -2,17 +2,17 @@ import Base
 import Database
 import RESP
 
-/// What sequences are made from.
+/// The options for generating sequences.
 package struct SequenceOptions: Sendable, Equatable {
-    /// The number that everything follows from.
+    /// The seed that determines all sequences.
     package var seed: UInt64 = 1
-    /// Commands of a sequence, besides the reload at its end.
+    /// The number of commands in a sequence, excluding the final reload.
     package var length = 200
-    /// Only this family and those that go with any.
+    /// Restricts the commands to this family and the generic ones.
     package var family: String?
-    /// Whether commands are drawn that the peer does not have.
+    /// Whether to include commands that Redis does not have.
     package var includesOwn = false
-    /// Whether the commands about deadlines of a hash's fields are drawn, too: the peer has them from Redis 7.4 on.
+    /// Whether to include the hash field expiry commands, which Redis has from 7.4 on.
     package var includesFieldDeadlines = false
 
     package init() {}
@@ -22,7 +22,7 @@ package struct SequenceOptions: Sendable, Equatable {
 package struct CommandSequence: Sendable, Equatable {
     /// Its number among those of the seed.
     package var number: Int
-    /// Whether replies are asked for in RESP3.
+    /// Whether the sequence uses RESP3.
     package var isVersionThree: Bool
     package var forms: SmallForms
     package var steps: [Step]
@@ -44,7 +44,7 @@ package struct CommandSequence: Sendable, Equatable {
         steps.append(.reload)
     }
 
-    /// A sequence that is given.
+    /// A sequence with the given steps.
     package init(_ steps: [Step], isVersionThree: Bool = false, forms: SmallForms = .usual) {
         number = 0
         self.steps = steps
@@ -52,12 +52,13 @@ package struct CommandSequence: Sendable, Equatable {
         self.forms = forms
     }
 
-    /// Whether a script or function is known on a server afterwards.
+    /// Whether it may leave a script or function on the server.
     package var hasScripts: Bool {
         steps.contains { $0.name.hasPrefix("eval") || $0.name.hasPrefix("fcall") || $0.name == "script" || $0.name == "function" }
     }
 
-    /// All families, or one or two of them, so that their commands meet on the same keys; those that go with any always.
+    /// Chooses all families, or only one or two so that their commands hit the same keys. The generic families are always
+    /// included.
     private static func families(_ options: SequenceOptions, _ random: inout RandomGenerator) -> [ShapeFamily] {
         let common =
             ShapeTable.families.filter { ShapeTable.common.contains($0.name) } + (options.includesOwn ? [OwnShapes.family] : [])
@@ -67,14 +68,14 @@ package struct CommandSequence: Sendable, Equatable {
         if random.chance(1, in: 3) { return special + common }
         let first = special[random.index(below: special.count)]
         let second = special[random.index(below: special.count)]
-        // Three shares for what the sequence is about, one for each of the others.
+        // Three shares for the chosen families, and one for each generic family.
         return [first, first, second] + common
     }
 
-    /// The next commands; values at borders are of these kinds.
+    /// Generates the next commands. `kinds` are the key kinds for values at encoding thresholds.
     private static func steps(_ families: [ShapeFamily], _ kinds: [KeyKind], _ generator: Generator) -> [Step] {
         if generator.chance(2) { return BorderShapes.steps(generator, kinds) }
-        // What comes behind it meets values that were written and read.
+        // Reload, so that later commands work on values that were serialized and loaded.
         if generator.number(0...199) == 0 {
             var reload = Step.reload
             reload.isPassing = true
@@ -94,7 +95,7 @@ package struct CommandSequence: Sendable, Equatable {
         return Step(words, pauses: generator.pauses)
     }
 
-    /// Makes a command wrong in one way.
+    /// Makes a command invalid in one random way.
     private static func spoil(_ words: inout [Word], _ shape: CommandShape, _ generator: Generator) {
         let first = shape.name.split(separator: " ").count
         guard words.count > first, shape.isSpoilt else {
@@ -111,7 +112,7 @@ package struct CommandSequence: Sendable, Equatable {
         }
     }
 
-    /// A word that hardly fits, and is no deadline that passes while a sequence runs.
+    /// A junk argument that cannot be read as a TTL short enough to expire during the sequence.
     private static func strange(_ shape: CommandShape, _ generator: Generator) -> Word {
         var word = generator.strange()
         guard shape.name.contains("ex") || shape.name == "set" else { return word }

@@ -1,14 +1,14 @@
-/// How commands of one name are drawn, and how their replies are compared.
+/// How the arguments of one command are generated, and how its replies are compared.
 package struct CommandShape: Sendable {
     /// The command's name; "object encoding" for a subcommand.
     package var name: String
-    /// How the replies of the two sides are held against each other.
+    /// How the two sides' replies are compared.
     package var rule: ReplyRule
-    /// How often it is drawn, in relation to the others of its family.
+    /// Its relative frequency within its family.
     package var weight: Int
-    /// Whether words of it may be replaced at random. Not where that could ask for a reply of gigabytes.
+    /// Whether its arguments may be corrupted at random. False if that could request a reply of gigabytes.
     package var isSpoilt: Bool
-    /// Draws the words behind the name.
+    /// Generates the arguments after the name.
     package var arguments: @Sendable (Generator) -> [Word]
 
     /// Describes a command.
@@ -29,7 +29,7 @@ package struct CommandShape: Sendable {
 
 /// The commands of one family.
 package struct ShapeFamily: Sendable {
-    /// What `--family` takes.
+    /// The name that `--family` accepts.
     package var name: String
     /// The keys that its commands work on.
     package var kinds: [KeyKind]

@@ -20,7 +20,7 @@ extension Generator {
     /// Random bytes.
     func noise(_ count: Int) -> Word { (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) } }
 
-    /// A member of a set or sorted set, an element of a list, a field: few, so that they meet again.
+    /// A set member, list element or hash field. There are few, so they recur.
     func member() -> Word {
         switch random.index(below: 40) {
         case 0: []
@@ -35,7 +35,7 @@ extension Generator {
         }
     }
 
-    /// An integer that fits, is at a limit, or is none.
+    /// An integer that is ordinary, at a limit or invalid.
     func integer() -> Word {
         switch random.index(below: 10) {
         case 0: pick(["9223372036854775807", "-9223372036854775808", "9223372036854775806", "-9223372036854775807"]).word
@@ -46,7 +46,7 @@ extension Generator {
         }
     }
 
-    /// An offset or rank into a short value: near either end, far outside, or none.
+    /// An offset or rank into a short value: near either end, far out of range or invalid.
     func index() -> Word {
         switch random.index(below: 24) {
         case 0: pick(Generator.strangeIntegers)
@@ -56,7 +56,7 @@ extension Generator {
         }
     }
 
-    /// How many: mostly a few.
+    /// A count, usually small.
     func count() -> Word {
         switch random.index(below: 24) {
         case 0: pick(Generator.strangeIntegers)
@@ -67,7 +67,7 @@ extension Generator {
         }
     }
 
-    /// How many random elements; negative ones may repeat. Nothing that makes a reply of millions.
+    /// A count of random elements; a negative one allows repeats. It never causes a reply with millions of elements.
     func randomCount() -> Word {
         switch random.index(below: 16) {
         case 0: pick(["abc", "", "1.5", "-9223372036854775808", "9999999999"]).word
@@ -78,7 +78,7 @@ extension Generator {
         }
     }
 
-    /// A floating-point number of any kind, or none.
+    /// A floating-point number of any kind, or an invalid one.
     func float() -> Word {
         switch random.index(below: 12) {
         case 0:
@@ -114,7 +114,7 @@ extension Generator {
         }
     }
 
-    /// A bound of a range of names.
+    /// A bound of a lexicographic range.
     func nameBound() -> Word {
         switch random.index(below: 8) {
         case 0: "-".word
@@ -135,7 +135,7 @@ extension Generator {
         pick(["*", "*", "?1", "[a-h]*", "*1*", "a", "[^a]*", "\\*", "", "s?", "*a*b*", "[z-x]?", "[", "\\"]).word
     }
 
-    /// A word that hardly fits anywhere. None makes a reply or a value of millions of bytes, or a deadline that is near.
+    /// A junk argument. It never causes a reply or value of megabytes, or a short TTL.
     func strange() -> Word {
         switch random.index(below: 5) {
         case 0: pick(Generator.strangeIntegers)

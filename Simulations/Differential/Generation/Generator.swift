@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// What a key usually holds. Every kind has a few keys of its own; now and then a command takes another kind's.
+/// The type that a key usually holds. Each kind has a few keys, and commands occasionally use a key of another kind.
 package enum KeyKind: String, CaseIterable, Sendable {
     case string = "s"
     case number = "n"
@@ -9,7 +9,7 @@ package enum KeyKind: String, CaseIterable, Sendable {
     case list = "l"
     case set = "t"
     case sortedSet = "z"
-    /// A sorted set whose scores are all 0, for the commands that order by name.
+    /// A sorted set whose scores are all 0, for the lexicographic commands.
     case lexicalSet = "x"
     case bitmap = "b"
     case hyperloglog = "p"
@@ -17,18 +17,18 @@ package enum KeyKind: String, CaseIterable, Sendable {
     case stream = "q"
 }
 
-/// Draws the words of commands. Everything follows from the seed.
+/// Generates command arguments, deterministically from a seed.
 package final class Generator {
     var random: RandomGenerator
     /// The kinds of keys that this sequence prefers when any key will do.
     private let kinds: [KeyKind]
-    /// Where values change their forms in this sequence.
+    /// The encoding thresholds in this sequence.
     private let borders: FormBorders
-    /// Deadlines drawn so far: no two in one sequence are alike, so that GT and LT never depend on a millisecond.
+    /// The number of expiry times generated. All in one sequence are far apart, so GT and LT never depend on timing.
     private var deadlines = 0
     /// The time of the newest stream entry that was drawn.
     private(set) var streamTime = 1
-    /// Set by a shape whose deadline is about to pass.
+    /// Set when a command gets a TTL of one millisecond, so that a pause follows it.
     package var pauses = false
 
     package init(
@@ -41,28 +41,28 @@ package final class Generator {
 
     // MARK: choices
 
-    /// True in so many of a hundred cases.
+    /// True with the given probability in percent.
     func chance(_ percent: UInt64) -> Bool { random.chance(percent, in: 100) }
 
     /// One of a list that is not empty.
     func pick<Element>(_ list: [Element]) -> Element { list[random.index(below: list.count)] }
 
-    /// A number of a range.
+    /// A number in the range.
     func number(_ range: ClosedRange<Int>) -> Int { range.lowerBound + random.index(below: range.count) }
 
-    /// The words, or none.
+    /// The arguments with the given probability in percent, otherwise none.
     func maybe(_ percent: UInt64 = 50, _ words: @autoclosure () -> [Word]) -> [Word] { chance(percent) ? words() : [] }
 
     /// One of several alternatives.
     func either(_ alternatives: (() -> [Word])...) -> [Word] { pick(alternatives)() }
 
-    /// The words of several draws, mostly few; once in a while so many that a collection outgrows its small form.
+    /// The arguments from several draws: usually a few, but occasionally enough to outgrow a compact encoding.
     func several(_ most: Int = 4, many: Int = 0, _ draw: () -> [Word]) -> [Word] {
         let count = many > 0 && chance(3) ? number(most...many) : number(1...most)
         return (0..<count).flatMap { _ in draw() }
     }
 
-    /// A keyword in some case.
+    /// A keyword in upper, lower or mixed case.
     func word(_ text: String) -> Word {
         switch random.index(below: 8) {
         case 0: Word(text.lowercased().utf8)
@@ -74,15 +74,15 @@ package final class Generator {
     /// One of some keywords.
     func word(of texts: String...) -> Word { word(pick(texts)) }
 
-    // MARK: borders between forms
+    // MARK: encoding thresholds
 
-    /// A size of an element, or of a string, on one side of a border.
+    /// An element or string size just below or above an encoding threshold.
     func borderBytes(of type: ValueType, most: Int) -> Int { borders.drawBytes(of: type, most: most, &random) }
 
-    /// A number of elements on one side of a border.
+    /// An element count just below or above an encoding threshold.
     func borderCount(of type: ValueType, most: Int) -> Int { borders.drawCount(of: type, most: most, &random) }
 
-    /// So many bytes, which can be compressed or can't.
+    /// `count` bytes, either compressible or random.
     func bytes(_ count: Int) -> Word { chance(70) ? Word(repeating: UInt8(ascii: "m"), count: count) : noise(count) }
 
     // MARK: keys
@@ -107,7 +107,7 @@ package final class Generator {
     /// Several keys of a kind.
     func keys(_ kind: KeyKind, _ most: Int = 4) -> [Word] { several(most) { [key(kind)] } }
 
-    /// A count and so many keys; now and then the count is wrong.
+    /// A key count followed by that many keys. Occasionally the count is wrong.
     func countedKeys(_ kind: KeyKind, _ most: Int = 3) -> [Word] {
         let keys = keys(kind, most)
         let count = chance(92) ? String(keys.count) : pick(["0", "-1", "abc", "1", "2", "9", "9223372036854775807"])
@@ -117,16 +117,16 @@ package final class Generator {
     private static func name(_ kind: KeyKind, _ number: Int) -> Word { Word("\(kind.rawValue)\(number)".utf8) }
     private static let strangeKeys: [Word] = ["missing".word, "missing".word, [], [0, 0xFF, 0x0D, 0x0A], "a key".word]
 
-    // MARK: deadlines
+    // MARK: expiry times
 
-    /// Seconds from now, far off and different from all before.
+    /// A long TTL in seconds, different from all earlier ones.
     func seconds() -> Word {
         if chance(10) { return pick(Generator.strangeDeadlines) }
         deadlines += 1
         return "\(100_000 + 1000 * deadlines)".word
     }
 
-    /// Milliseconds from now, far off; sometimes one, and then a pause follows.
+    /// A long TTL in milliseconds. Sometimes it is 1 ms, and then a pause follows.
     func milliseconds() -> Word {
         if chance(10) { return pick(Generator.strangeDeadlines) }
         if chance(12) {
@@ -137,8 +137,8 @@ package final class Generator {
         return "\((100_000 + 1000 * deadlines) * 1000)".word
     }
 
-    /// Seconds since 1970: in the year 2096 and later, or long past. Read as a time to live, each is far off: a word may be lost or
-    /// another put in its place.
+    /// Seconds since 1970: in the year 2096 or later, or long past. Each is also long as a TTL, because a corrupted command may
+    /// use it as one.
     func unixSeconds() -> Word {
         if chance(10) { return pick(Generator.strangeDeadlines) }
         if chance(8) { return pick(["1000000000", "1500000000"]).word }
@@ -154,7 +154,7 @@ package final class Generator {
         return "\((4_000_000_000 + 1000 * deadlines) * 1000)".word
     }
 
-    /// None of them is a moment that comes while a sequence runs.
+    /// None of these is a time that is reached during a sequence.
     private static let strangeDeadlines: [Word] = [
         "0".word, "-1".word, "-100000".word, "9223372036854775807".word, "-9223372036854775808".word, "9223372036854775".word,
         "9223372036854776".word, "99999999999999999999".word, "abc".word, "".word, "1.5".word, " 1".word, "1e5".word,

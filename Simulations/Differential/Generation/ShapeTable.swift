@@ -1,8 +1,8 @@
 import Database
 
-/// All shapes there are, and the commands that have none on purpose.
+/// All shapes, and the commands that intentionally have none.
 package enum ShapeTable {
-    /// The families, one line each. The ones that work on keys of any type stand at the end.
+    /// The families. Those that work on keys of any type come last.
     package static let families: [ShapeFamily] = [
         StringShapes.family,
         HashShapes.family,
@@ -18,10 +18,10 @@ package enum ShapeTable {
         KeyShapes.family,
         ExpiryShapes.family,
     ]
-    /// The families that go with any other.
+    /// The generic families, which every sequence includes.
     static let common: Set<String> = ["generic", "expiry"]
 
-    /// Data commands without a shape, each with the reason. Names as COMMAND has them.
+    /// Data commands without a shape, named as in COMMAND, each with the reason.
     package static let exclusions: [(command: String, reason: String)] =
         [
             ("hexpire", ""), ("hpexpire", ""), ("hexpireat", ""), ("hpexpireat", ""), ("httl", ""), ("hpttl", ""),
@@ -60,14 +60,14 @@ package enum ShapeTable {
             "function|dump", "function|help", "function|kill", "function|restore", "script|debug", "script|help", "script|kill",
         ].map { ($0, "Redis's own suite tests it") }
 
-    /// Every shape by the words of its name in lower case: "get", "object encoding".
+    /// Every shape by its lower-case name: "get", "object encoding".
     static let byName: [String: CommandShape] = {
         var shapes: [String: CommandShape] = [:]
         for family in families + [FieldDeadlineShapes.family] { for shape in family.shapes { shapes[shape.name] = shape } }
         return shapes
     }()
 
-    /// The rule for the replies of a command, whatever became of its words.
+    /// The comparison rule for a command, even if its arguments were corrupted.
     package static func rule(of step: Step) -> ReplyRule {
         let name = step.name
         if let shape = byName[name] { return shape.rule }
@@ -82,14 +82,14 @@ package enum ShapeTable {
         return dataCommands(table).filter { !known.contains($0) }
     }
 
-    /// The shapes and exclusions that no command of a table has.
+    /// The shapes and exclusions that match no command in the table.
     package static func strangers(_ table: CommandTable) -> [String] {
         let data = Set(dataCommands(table))
         let named = families.flatMap { $0.shapes.map(\.fullName) } + exclusions.map(\.command)
         return named.filter { !data.contains($0) }
     }
 
-    /// The commands that are carried out by the state machine.
+    /// The commands that the state machine executes.
     package static func dataCommands(_ table: CommandTable) -> [String] {
         table.commands.flatMap { $0.isContainer ? $0.subcommands : [$0] }.filter { $0.scope != .local }.map(\.fullName)
     }

@@ -1,8 +1,8 @@
 import Base
 import Database
 
-/// Sizes up to which collections are kept in their small form, set on both sides before a sequence: the borders are crossed with a
-/// few elements in some sequences, and as by default in others.
+/// The size limits of the compact encodings, set on both sides before a sequence. Some sequences cross them with a few elements,
+/// and others use the defaults.
 package struct SmallForms: Equatable, Sendable {
     package var entries: Int
     package var valueBytes: Int
@@ -15,12 +15,12 @@ package struct SmallForms: Equatable, Sendable {
         entries: 128, valueBytes: 64, integers: 512, listSize: -2, streamEntries: 100, sparseBytes: 3000)
     package static let tiny = SmallForms(
         entries: 4, valueBytes: 16, integers: 4, listSize: 3, streamEntries: 1, sparseBytes: 100)
-    /// Small forms that a few commands outgrow, and chunks of lists that can be small enough to be merged, which those of three elements never
-    /// are.
+    /// Limits that a few commands exceed. List chunks can become small enough to be merged, which chunks of three elements never
+    /// do.
     package static let middling = SmallForms(
         entries: 20, valueBytes: 32, integers: 30, listSize: 8, streamEntries: 10, sparseBytes: 400)
 
-    /// Limits of a sequence.
+    /// Draws the limits for a sequence.
     static func draw(_ random: inout RandomGenerator) -> SmallForms {
         var forms = [usual, usual, tiny, middling][random.index(below: 4)]
         if random.chance(1, in: 4) { forms.listSize = [-1, -3, -5, 0, 1, 30][random.index(below: 6)] }
@@ -39,7 +39,7 @@ package struct SmallForms: Equatable, Sendable {
         return list
     }
 
-    /// The same for the state machine.
+    /// The same limits in the state machine's format.
     var limits: CollectionLimits {
         var limits = CollectionLimits()
         (limits.hashEntries, limits.sortedSetEntries, limits.setEntries) = (entries, entries, entries)
@@ -49,6 +49,6 @@ package struct SmallForms: Equatable, Sendable {
         return limits
     }
 
-    /// For a report.
+    /// A description for reports.
     var text: String { "small forms of \(entries) elements, chunks of \(listSize)" }
 }

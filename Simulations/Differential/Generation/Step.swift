@@ -1,11 +1,11 @@
-/// One word of a command: any bytes.
+/// One argument of a command, as arbitrary bytes.
 package typealias Word = [UInt8]
 
 /// One command of a sequence.
 package struct Step: Equatable, Sendable {
     /// The command's name and arguments.
     package var words: [Word]
-    /// Whether deadlines a millisecond off must have passed before the next command.
+    /// Whether to wait before the next command, so that a TTL of one millisecond expires.
     package var pauses = false
 
     package init(_ words: [Word], pauses: Bool = false) {
@@ -13,25 +13,26 @@ package struct Step: Equatable, Sendable {
         self.pauses = pauses
     }
 
-    /// A command written as words between blanks.
+    /// Parses a command whose arguments are separated by spaces.
     package init(_ text: String) { self.init(text.split(separator: " ").map { Word($0.utf8) }) }
 
-    /// Lets Coracle write its state, read it back and compare; Redis is not asked. Every sequence ends with it.
+    /// Makes Coracle serialize its state, load it and compare. It is not sent to Redis. Every sequence ends with it.
     package static let reload = Step("debug reload")
     package var isReload: Bool { words == Step.reload.words }
-    /// A reload in the middle of a sequence: for the state machine in the process alone, as a node takes milliseconds for it.
+    /// Marks a reload in the middle of a sequence. Only the in-process state machine executes it, because a node takes
+    /// milliseconds.
     package var isPassing = false
 
     /// The command's name in lower case; empty when there are no words.
     package var name: String { (words.first ?? []).lowercasedText }
 
-    /// What a difference in its reply is called. A shorter sequence that shows the same has to differ under the same name.
+    /// The name of a mismatch in its reply. A shrunk sequence must have a mismatch with the same name.
     var fault: String { isReload ? "debug reload" : name }
 
     /// The line that makes redis-cli send this command.
     package var line: String { words.map(Step.quoted).joined(separator: " ") + (pauses ? "   # then wait 5 ms" : "") }
 
-    /// A word as redis-cli reads it: plain where that is unmistakable. Of a very long one there is no more than its beginning.
+    /// An argument in redis-cli syntax, quoted only if necessary. A very long one is truncated.
     private static func quoted(_ word: Word) -> String {
         if word.count > 400 { return quoted(Word(word.prefix(20))) + "...<\(word.count) bytes>" }
         let plain = word.allSatisfy { byte in

@@ -1,6 +1,6 @@
 import Database
 
-/// Forms in which values are stored that no sequence can make, each with the reason. `kvsim` and `kvfuzz` make them.
+/// Stored encodings that no sequence can produce, each with the reason. `kvsim` and `kvfuzz` cover them.
 package enum UnreachableForms {
     private static let always: [(form: StoredForm, reason: String)] = [
         (.commandInPieces, "a sequence's commands go through the log in one piece each")

@@ -1,12 +1,12 @@
-/// The commands of Redis 7.2 that this build does not have, by what they are about. They are answered with Redis's own words for a
-/// command that does not exist, which is what client libraries look for.
+/// The commands of Redis 7.2 that Coracle does not have, by topic. They get Redis's exact error for an unknown command, because
+/// client libraries match on it.
 package struct AbsentCommands: Sendable {
     package let topic: String
-    /// As COMMAND has the names; a container stands for all its subcommands unless one of them is there.
+    /// Names as in COMMAND. A container stands for all its subcommands, unless Coracle has one of them.
     package let names: [String]
     package let reason: String
 
-    /// All of them.
+    /// All absent commands.
     package static let all = [
         AbsentCommands(
             topic: "Redis Cluster",

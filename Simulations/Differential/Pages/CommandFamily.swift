@@ -1,19 +1,19 @@
 import Database
 
-/// A family of commands as the reference has it: a page with a title and an example.
+/// A command family's page in the reference, with its title and an example.
 ///
-/// An example is what redis-cli shows: lines that begin with `> ` are commands, the others their replies. `CommandExampleTests` gives
-/// each page's commands to a new node and compares.
+/// An example is a redis-cli transcript: lines that begin with `> ` are commands, and the others are replies.
+/// `CommandExampleTests` sends each page's commands to a new node and compares the replies.
 package struct CommandFamily: Sendable {
     package let group: CommandGroup
     package let title: String
     /// The name of its page in docs/reference/commands.
     package let file: String
     package let example: String
-    /// What a line of the table has no room for; lines that are paragraphs or items.
+    /// Markdown lines with notes that do not fit in the table.
     package var notes: [String] = []
 
-    /// In the order in which Redis's own documentation has them, with the titles there.
+    /// All families, with the order and titles of Redis's documentation.
     package static let all = [
         CommandFamily(
             group: .generic, title: "Generic", file: "generic.md",

@@ -5,12 +5,12 @@ import Database
 package struct CommandPages {
     /// A page and its text.
     package struct Page: Sendable {
-        /// Below docs/reference.
+        /// Relative to docs/reference.
         package let path: String
         package let text: String
     }
 
-    /// The page of all families, then theirs.
+    /// The index page, then one page per family.
     package let pages: [Page]
 
     /// Writes the pages for a table.
@@ -85,7 +85,7 @@ package struct CommandPages {
         return "| " + cells.joined(separator: " | ") + " |"
     }
 
-    /// The name as it is typed, a subcommand's behind its container's.
+    /// The name as a user types it, such as "OBJECT ENCODING".
     package static func name(of command: Command) -> String { words(of: command.fullName) }
 
     private static func words(of name: String) -> String {

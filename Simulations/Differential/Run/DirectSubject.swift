@@ -3,9 +3,9 @@ import Commands
 import Database
 import RESP
 
-/// The state machine itself, without a node around it: commands that follow one another share log entries, as many as the sequence's
-/// number says. In half of the sequences a read behind a write is an item of its entry, as in a node; in the others every read is
-/// carried out at the state as it is.
+/// A bare state machine, without a node. Consecutive commands share log entries, and the sequence's number determines how many.
+/// In half of the sequences a read after a write joins the write's entry, as in a node. In the others, every read runs directly
+/// on the current state.
 package final class DirectSubject: Subject {
     private var machine: StateMachine
     /// The time that the next entry is stamped with.
@@ -16,22 +16,22 @@ package final class DirectSubject: Subject {
     private var version = RESPVersion.two
     /// Items applied so far.
     private var items: UInt64 = 0
-    /// Items that an entry takes, and those that wait for the next one in `body`.
+    /// The maximum number of items per entry, and the number waiting in `body` for the next entry.
     private var batch = 1
     private var gathered = 0
     private var readsJoin = false
-    /// The forms of the sequence's values that were written and read back.
+    /// The encodings of the values that this sequence wrote and read back.
     package private(set) var forms = StoredForms()
     private let output = ByteBuffer(capacity: 4096)
     private let payload = ByteBuffer(capacity: 4096)
     private let body = ByteBuffer(capacity: 4096)
     private let arguments = Arguments()
 
-    /// A subject without data.
+    /// Creates an empty subject.
     ///
     /// - Parameters:
-    ///   - salt: another one makes other random choices and another order of keys.
-    ///   - clock: the time when a sequence begins; within a sequence it goes on by itself.
+    /// - salt: changes the random choices and the order of keys.
+    /// - clock: gives the time at the start of a sequence. Within a sequence, time is simulated.
     package init(
         salt: UInt64 = 0,
         clock: @escaping () -> WallTime = { WallTime(microseconds: 1_700_000_000_000_000) }
@@ -87,12 +87,12 @@ package final class DirectSubject: Subject {
     /// The digest of the whole state.
     package var digest: String { "\(machine.digest())" }
 
-    /// Whether every structure is as it must be; stops the process where it is not.
+    /// Checks the invariants of all data structures, and stops the process if one fails.
     package func checkInvariants() {
         for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
     }
 
-    /// Answers what is not a write.
+    /// Answers a command that does not go through the log.
     private func answer(_ step: [Word]) -> [UInt8] {
         output.removeAll()
         let reply = ReplyWriter(output, version: version)
@@ -110,7 +110,7 @@ package final class DirectSubject: Subject {
         return output.view.array
     }
 
-    /// Applies the items that wait, if there are any, and takes their replies.
+    /// Applies any waiting items and collects their replies.
     private func apply(_ replies: inout [[UInt8]]) {
         if gathered > 0 { applyEntry(&replies) }
     }
@@ -137,7 +137,7 @@ package final class DirectSubject: Subject {
         machine.end()
     }
 
-    /// SELECT, for which there is no connection here, and DEBUG RELOAD.
+    /// Handles SELECT, as there is no connection here, and DEBUG RELOAD.
     private func answerLocally(_ command: Command, _ reply: ReplyWriter) {
         if command.fullName == "debug|reload" { return reload(reply) }
         guard command.name == "select", let number = parseInteger(arguments[1]), number >= 0, number < Int64(Execution.databases)
@@ -148,10 +148,10 @@ package final class DirectSubject: Subject {
         reply.ok()
     }
 
-    /// Goes on with what is read back, as a node does that starts from a state file alone.
+    /// Serializes and loads the state and continues with the result, like a node that starts from only a state file.
     private func reload(_ reply: ReplyWriter) {
         do throws(StateMachine.ReadBackError) {
-            // In one piece, in the usual ones, or in the smallest.
+            // Encode all at once, in chunks of the usual size, or in tiny chunks.
             let found = try machine.readBack(budgetBytes: [1 << 20, 1 << 14, 64][Int(items % 3)])
             machine = found.machine
             forms.formUnion(found.forms)

@@ -1,12 +1,12 @@
-/// A difference as it is shown.
+/// The formatted report of a difference.
 package struct MismatchReport {
     /// The lines, without line ends.
     package let lines: [String]
 
     /// - Parameters:
-    ///   - title: which sequence it was.
-    ///   - original: the sequence as it was made.
-    ///   - shortest: what is left of it.
+    /// - title: identifies the sequence.
+    /// - original: the sequence as generated.
+    /// - shortest: the sequence after shrinking.
     package init(title: String, original: CommandSequence, shortest: CommandSequence, mismatch: Mismatch) {
         var lines = [
             "\(title): '\(mismatch.name)' differs (RESP\(shortest.isVersionThree ? 3 : 2), \(shortest.forms.text)); "

@@ -7,20 +7,20 @@ import RESP
 package struct Mismatch: Sendable, Equatable {
     /// The step's index.
     package var index: Int
-    /// Its line.
+    /// The step as a redis-cli line.
     package var line: String
-    /// The command's name, for the shrinker: a shorter sequence shows the same only if the same command differs.
+    /// The command's name. A shrunk sequence shows the same difference only if the same command differs.
     package var name: String
     package var ours: String
     package var theirs: String
-    /// What is wrong, when it is not plain from the replies.
+    /// What is wrong, if the replies do not make it obvious.
     package var note = ""
 }
 
-/// What a run of one sequence came to.
+/// The result of running one sequence.
 package struct PairOutcome: Sendable {
     package var mismatch: Mismatch?
-    /// How often each known difference was met.
+    /// How often each known difference occurred.
     package var differences: [String: Int] = [:]
     /// Whether a known difference ended the sequence before its end.
     package var endedEarly = false
@@ -28,11 +28,11 @@ package struct PairOutcome: Sendable {
     package var compared = 0
 }
 
-/// Runs sequences on two subjects and holds the replies against each other.
+/// Runs sequences on two subjects and compares their replies.
 package final class PairRun {
     private let coracle: any Subject
     private let peer: any Subject
-    /// Alters replies of Coracle, to show that the comparison sees it.
+    /// Alters Coracle's replies, to prove that the comparison detects it.
     package var plant: (@Sendable (Step, [UInt8]) -> [UInt8])?
 
     package init(coracle: any Subject, peer: any Subject) {
@@ -40,13 +40,14 @@ package final class PairRun {
         self.peer = peer
     }
 
-    /// What one step was answered with.
+    /// The result of one step.
     private enum Answer {
         case reply([UInt8])
         case scan(WholeScan)
     }
 
-    /// Runs a sequence: the peer goes first and through to the end, then Coracle, whose random choices are made to follow the peer's.
+    /// Runs the whole sequence on the peer (Redis) and then on Coracle. After a random pop, Coracle's data is adjusted to match
+    /// the peer's.
     package func run(_ sequence: CommandSequence) throws(SubjectError) -> PairOutcome {
         try peer.begin(sequence)
         let theirs = try peerAnswers(sequence.steps)
@@ -66,17 +67,17 @@ package final class PairRun {
         return outcome
     }
 
-    /// Steps that go out together, with the questions that must be answered before some of them.
+    /// Steps that are pipelined together, with the queries that some of them need beforehand.
     private struct Batch {
-        /// What is sent.
+        /// The commands to send.
         var sent: [Step] = []
-        /// For each step of the sequence its place in `sent`, and whether a question stands before it.
+        /// For each step: its index in the sequence, its position in `sent`, and whether a query precedes it.
         var places: [(index: Int, place: Int, hasQuestion: Bool)] = []
-        /// The index of the first step behind the batch.
+        /// The index of the first step after the batch.
         var end: Int
         var isEmpty: Bool { places.isEmpty }
 
-        /// Takes steps up to one that goes alone, through one that pops, and through a pause.
+        /// Takes steps until one must run alone. A random pop or a pause also ends the batch, as its last step.
         init(_ steps: ArraySlice<Step>) {
             end = steps.startIndex
             while end < steps.endIndex {
@@ -109,7 +110,7 @@ package final class PairRun {
 
     private func planted(_ step: Step, _ reply: [UInt8]) -> [UInt8] { plant.map { $0(step, reply) } ?? reply }
 
-    /// The end of the steps that can go out together: up to one that needs questions, and up to a pause.
+    /// The end of the steps that can be pipelined: before one that must run alone, or after a pause.
     private static func batchEnd(_ steps: [Step], _ begin: Int, _ isAlone: (Step) -> Bool) -> Int {
         var end = begin
         while end < steps.count, !isAlone(steps[end]) {
@@ -139,12 +140,12 @@ package final class PairRun {
             } else if PairRun.isScan(steps[begin]) {
                 answers.append(.scan(try PairRun.scan(steps[begin], peer)))
             } else if let consumer = PairRun.names(consumer: steps[begin]) {
-                // Redis 7.2 makes the consumer in any case, 7.0 only when there is something for it.
+                // Redis 7.2 always creates the consumer, but 7.0 only if there is something to deliver.
                 let reply = try peer.run([steps[begin]])[0]
                 answers.append(.reply(reply))
                 if ReplyNode(reply)?.isError == false { _ = try peer.run(consumer) }
             } else {
-                // Redis counts keys that are due and not yet removed; KEYS leaves them out.
+                // Redis's DBSIZE counts expired keys that are not removed yet. KEYS leaves them out.
                 let replies = try peer.run([ReplyRule.Elements.keys.question([]), steps[begin]])
                 let isCount = ReplyNode(replies[1])?.integer != nil
                 answers.append(.reply(isCount ? ":\(ReplyNode(replies[0])?.elements.count ?? 0)\r\n".word : replies[1]))
@@ -154,7 +155,7 @@ package final class PairRun {
         return answers
     }
 
-    /// The commands that make the consumer that a command names, in all streams that it names; nil for other commands.
+    /// The commands that create a command's consumer in all the streams that it names; nil for commands without a consumer.
     private static func names(consumer step: Step) -> [Step]? {
         let words = step.words
         func create(_ key: Word, _ group: Word, _ consumer: Word) -> Step {
@@ -173,9 +174,9 @@ package final class PairRun {
         }
     }
 
-    // MARK: steps that need questions
+    // MARK: steps that need extra queries
 
-    /// What must be known of our side before a step, so that its reply can be judged.
+    /// The query to send to Coracle before a step, if checking its reply needs the earlier state.
     private static func question(_ step: Step, _ rule: ReplyRule) -> Step? {
         switch rule {
         case .randomKey: return ReplyRule.Elements.keys.question([])
@@ -191,7 +192,7 @@ package final class PairRun {
         return nil
     }
 
-    /// A scan, or what is dumped.
+    /// Runs a scan or a DUMP.
     private func runAlone(_ index: Int, _ step: Step, _ theirs: Answer, _ outcome: inout PairOutcome) throws(SubjectError) {
         if PairRun.isScan(step) { return judge(index, step, .scan(try PairRun.scan(step, coracle)), theirs, nil, &outcome) }
         let reply = planted(step, try coracle.run([step])[0])
@@ -203,8 +204,8 @@ package final class PairRun {
         if step.pauses { try coracle.pause() }
     }
 
-    /// Gives each side the other's payload: what Redis dumped must become the value that Coracle has, and what Coracle dumped must
-    /// become that value again after a stay in Redis. nil when it does. The peer is through with the sequence by now.
+    /// Restores each side's DUMP payload on the other. Redis's payload must give Coracle's value, and so must Coracle's payload
+    /// after a round trip through Redis. Returns nil on success. The peer has already finished the sequence.
     private func exchange(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) -> String? {
         guard let ours = ReplyNode(ours), let theirs = ReplyNode(theirs), !ours.isError, !ours.isNull, !theirs.isNull else {
             return nil
@@ -222,7 +223,7 @@ package final class PairRun {
                 restore(payload), copy, Step(["persist".word, key + key]), same, Step(["type".word, key]),
             ])
             if replies[0] != "+OK\r\n".word { return "Coracle does not take \(whose): \(replies[0].literal)" }
-            // Streams carry times; a HyperLogLog's header its last count.
+            // Streams contain times, and a HyperLogLog's header caches its last count.
             if replies[4] == "+stream\r\n".word || ours.text.dropFirst(2).starts(with: "HYLL".word) || ours.text.count > 2000 {
                 continue
             }
@@ -232,7 +233,7 @@ package final class PairRun {
         return nil
     }
 
-    /// Makes what was popped the same: puts ours back and takes the peer's away.
+    /// Makes Coracle's set match the peer's after SPOP: puts back Coracle's choice and removes the peer's.
     private func follow(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) {
         guard ours != theirs, let ours = ReplyNode(ours), let theirs = ReplyNode(theirs) else { return }
         let mine = ours.isAggregate ? ours.elements.map(\.text) : [ours.text]
@@ -245,7 +246,7 @@ package final class PairRun {
         if case .scan = ShapeTable.rule(of: step) { true } else { false }
     }
 
-    /// Whether a scan begins at the beginning.
+    /// Whether a scan starts at cursor 0.
     private static func isWhole(_ step: Step) -> Bool {
         let place = step.name == "scan" ? 1 : 2
         return place < step.words.count && step.words[place] == "0".word
@@ -275,7 +276,7 @@ package final class PairRun {
         throw SubjectError("a scan does not end: \(step.line)")
     }
 
-    // MARK: judging
+    // MARK: comparison
 
     private func judge(
         _ index: Int, _ step: Step, _ ours: Answer, _ theirs: Answer, _ before: ReplyNode?, _ outcome: inout PairOutcome
@@ -285,7 +286,7 @@ package final class PairRun {
         switch (ours, theirs) {
         case (.scan(let mine), .scan(let other)):
             if case .scan(let elements) = ShapeTable.rule(of: step), mine.agrees(other, elements) { return }
-            // From anywhere but the beginning, what a scan returns hangs on the layout of the tables.
+            // From any cursor but 0, a scan's result depends on the layout of the hash tables.
             if mine.failure == nil, other.failure == nil, !PairRun.isWhole(step) { return }
             if let failure = other.failure, let went = ReplyNode("*0\r\n".word),
                 let known = KnownDifference.explain(KnownDifference.Case(step: step, ours: went, theirs: failure, before: nil))
@@ -337,7 +338,7 @@ package final class PairRun {
         return false
     }
 
-    /// Whether a command surely changes no data.
+    /// Whether a command is certain to change no data.
     private static func onlyReads(_ step: Step) -> Bool {
         guard let name = step.words.first, let command = name.withView({ CommandTable.standard.find($0) }) else { return true }
         let writing = command.definition.readsWithout.map { "\($0)" }

@@ -1,19 +1,19 @@
 /// Makes a failing sequence as short as it can be while it still shows the same difference.
 package struct Shrinker {
-    /// Runs a sequence; nil when nothing differs.
+    /// Runs a sequence; nil if nothing differs.
     private let run: (CommandSequence) -> Mismatch?
-    /// Runs that are left.
+    /// The number of runs left.
     private var budget: Int
 
     /// - Parameters:
-    ///   - budget: runs at most.
-    ///   - run: runs a sequence.
+    /// - budget: the maximum number of runs.
+    /// - run: runs a sequence.
     package init(budget: Int = 3000, run: @escaping (CommandSequence) -> Mismatch?) {
         self.budget = budget
         self.run = run
     }
 
-    /// The shortest sequence found, with what differs in it.
+    /// The shortest sequence found, and its mismatch.
     package mutating func shrink(_ sequence: CommandSequence, _ mismatch: Mismatch) -> (CommandSequence, Mismatch) {
         var best = sequence
         var found = mismatch
@@ -33,7 +33,7 @@ package struct Shrinker {
         return (best, found)
     }
 
-    /// Runs a candidate; the mismatch when the same command differs, and at the end of the sequence or before.
+    /// Runs a candidate. Returns its mismatch if the same command differs, at any step.
     private mutating func attempt(_ candidate: CommandSequence, _ wanted: Mismatch) -> Mismatch? {
         if budget == 0 { return nil }
         budget -= 1
@@ -47,7 +47,7 @@ package struct Shrinker {
         return sequence
     }
 
-    /// Drops commands: halves first, then ever smaller parts, at last one by one.
+    /// Drops commands: first halves, then smaller parts, and finally single commands.
     private mutating func dropSteps(_ best: inout CommandSequence, _ found: inout Mismatch) {
         var part = max(1, best.steps.count / 2)
         while budget > 0 {
@@ -66,7 +66,7 @@ package struct Shrinker {
         }
     }
 
-    /// Drops arguments and makes those that stay shorter.
+    /// Drops arguments and shortens the remaining ones.
     private mutating func shortenWords(_ best: inout CommandSequence, _ found: inout Mismatch) {
         var index = 0
         while index < best.steps.count {
@@ -87,7 +87,7 @@ package struct Shrinker {
         }
     }
 
-    /// The words with one, or one and the next, left out, or with a shorter one. Never a deadline that is near.
+    /// Variants of a command with one or two arguments removed, or with one shortened. None has a short TTL.
     private static func shorter(_ words: [Word], _ place: Int) -> [[Word]] {
         var candidates: [[Word]] = []
         var without = words

@@ -1,16 +1,16 @@
-/// Why a subject can't go on.
+/// Why a subject cannot continue.
 package struct SubjectError: Error, Equatable, Sendable {
-    /// One line for the operator.
+    /// A one-line message for the user.
     package var text: String
     package init(_ text: String) { self.text = text }
 }
 
-/// Something that answers Redis commands.
+/// A server under test: anything that answers Redis commands.
 package protocol Subject: AnyObject {
     /// Drops all data, sets the parameters and the protocol's version, and selects database 0.
     func begin(_ sequence: CommandSequence) throws(SubjectError)
-    /// Carries out commands in order and returns their replies, byte for byte.
+    /// Executes commands in order and returns their raw replies.
     func run(_ steps: [Step]) throws(SubjectError) -> [[UInt8]]
-    /// Lets deadlines pass that were a millisecond off.
+    /// Waits until TTLs of one millisecond have expired.
     func pause() throws(SubjectError)
 }

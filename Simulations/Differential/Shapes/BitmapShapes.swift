@@ -1,4 +1,4 @@
-// Shapes of the bitmap commands. They work on strings, so the string keys are theirs too.
+// Shapes of the bitmap commands. Bitmaps are strings, so these also use the string keys.
 enum BitmapShapes {
     static let family = ShapeFamily("bitmap", kinds: [.bitmap, .string], shapes)
 

@@ -1,15 +1,15 @@
 import Base
 import Database
 
-/// Values on both sides of the borders between the forms in which they are stored (`FormBorders`): one element of such a size, or so many
-/// small ones. Now and then one such command stands between the others of any sequence, and these go on with what it has made.
+/// Generates values on both sides of the encoding thresholds (`FormBorders`): one large element or many small ones. Every
+/// sequence occasionally has such a command, and later commands work on the value that it created.
 enum BorderShapes {
-    /// Kinds of keys as often as their values are drawn.
+    /// The key kinds, repeated according to their weight.
     static let kinds: [KeyKind] = [
         .list, .list, .list, .set, .set, .sortedSet, .sortedSet, .hash, .hash, .stream, .hyperloglog, .string,
     ]
 
-    /// The commands that make such a value of one of these kinds: one, or as many as it takes.
+    /// One or more commands that create such a value, for one of these kinds.
     static func steps(_ g: Generator, _ kinds: [KeyKind]) -> [Step] {
         switch kinds.isEmpty ? .string : g.pick(kinds) {
         case .list: g.chance(15) ? thinned(g) : [Step([g.pick(["rpush", "lpush"]).word, g.key(.list)] + elements(g, .list))]
@@ -23,7 +23,7 @@ enum BorderShapes {
         }
     }
 
-    /// A list of some chunks that loses most of its elements here and there, so that chunks become small and are merged.
+    /// Builds a list of several chunks and removes most of its elements at random, so that chunks shrink and are merged.
     private static func thinned(_ g: Generator) -> [Step] {
         let key = g.key(.list)
         let elements = (0..<g.number(20...40)).map { "e\($0)".word }
@@ -41,21 +41,21 @@ enum BorderShapes {
         return Step([g.pick(["set", "set", "append"]).word, key, g.bytes(size)])
     }
 
-    /// One element of a size at a border between others, or many.
+    /// One element with a size at a threshold, among small ones, or a threshold number of small elements.
     private static func elements(_ g: Generator, _ type: ValueType) -> [Word] {
         if g.chance(50) {
             let large = g.bytes(g.borderBytes(of: type, most: FormBorders.bytesMax))
-            // In front, alone, or behind others.
+            // The large element comes first, last, in the middle or alone.
             return g.maybe(30, [g.member()]) + [large] + g.maybe(50, [g.member()])
         }
-        // Thousands of elements are slow, and only a number in front of them is another.
+        // Thousands of elements are slow and change only the encoding of the count, so they are rare.
         let count = g.borderCount(of: type, most: g.number(0...999) == 0 ? FormBorders.countMax : 700)
         let first = g.number(-3...200)
         let isInteger = g.chance(50)
         return (first..<(first + count)).map { isInteger ? "\($0)".word : "e\($0)".word }
     }
 
-    /// A field and its value, of which the one or the other may be large.
+    /// A field and its value, either of which may be large.
     private static func pair(_ element: Word, _ g: Generator) -> [Word] {
         element.count > 16 && g.chance(50) ? [g.member(), element] : [element, g.chance(50) ? g.integer() : g.member()]
     }

@@ -1,6 +1,6 @@
-// What the connection itself answers, as far as it bears on data: the selected database, and words that are no command.
+// Commands that the connection itself answers and that affect data tests: SELECT, and unknown or malformed commands.
 enum ConnectionShapes {
-    /// SELECT of another database, soon back to the first, or nonsense.
+    /// A SELECT, usually of database 0, or an invalid command.
     static func words(_ g: Generator) -> [Word] {
         switch g.number(0...3) {
         case 0: ["select".word, "\(g.number(0...1))".word]

@@ -1,4 +1,5 @@
-// Shapes of the commands about deadlines. A deadline is far off, past, or a millisecond away with a pause behind the command.
+// Shapes of the expiry commands. An expiry time is far in the future, in the past, or one millisecond away and followed by a
+// pause.
 enum ExpiryShapes {
     static let family = ShapeFamily("expiry", kinds: [], setting + asking)
 

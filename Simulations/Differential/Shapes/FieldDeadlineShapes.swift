@@ -1,4 +1,4 @@
-// Shapes of the commands about deadlines of a hash's fields, which Redis has from 7.4 on.
+// Shapes of the hash field expiry commands, which Redis has from 7.4 on.
 enum FieldDeadlineShapes {
     static let family = ShapeFamily("field-deadlines", kinds: [.hash], setting + asking)
 

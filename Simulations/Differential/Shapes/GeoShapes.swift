@@ -1,4 +1,4 @@
-// Shapes of the geo commands. A geo key is a sorted set of hashes of places.
+// Shapes of the geo commands. A geo key is a sorted set with geohashes as scores.
 enum GeoShapes {
     static let family = ShapeFamily("geo", kinds: [.geo], shapes)
 
@@ -52,7 +52,7 @@ enum GeoShapes {
         g.chance(50) ? [g.word("BYRADIUS")] + radius(g) : [g.word("BYBOX"), length(g), length(g), unit(g)]
     }
 
-    /// Which of several places at one distance come within COUNT is open, so what is stored has none that cuts.
+    /// It is unspecified which equidistant members fall within COUNT, so a stored result uses a COUNT that cuts nothing off.
     private static func order(_ g: Generator, stores: Bool = false) -> [Word] {
         g.maybe(60, [g.word(of: "ASC", "DESC")]) + g.maybe(30, [g.word("COUNT"), stores ? "1000".word : g.count()])
     }

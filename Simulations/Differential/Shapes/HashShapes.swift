@@ -29,7 +29,7 @@ enum HashShapes {
 
 /// What HSCAN, SSCAN and ZSCAN have in common.
 enum Scans {
-    /// The cursor and options. Only whole scans are compared, so the cursor is where they begin, or none at all.
+    /// The cursor and options. Only full scans are compared, so the cursor is 0 or invalid.
     static func options(_ g: Generator) -> [Word] {
         [g.chance(95) ? "0".word : g.pick(["abc", "-1", "", "18446744073709551616"]).word]
             + g.maybe(30, [g.word("MATCH"), g.pattern()])

@@ -1,5 +1,5 @@
-// Shapes of the HyperLogLog commands. Their keys are written by them alone, but for some damage on purpose: PFCOUNT notes its result in
-// the value in Redis and not here, so the bytes differ.
+// Shapes of the HyperLogLog commands. Only they write their keys, apart from some deliberate corruption. This is because Redis's
+// PFCOUNT caches its result in the value and Coracle's does not, so the bytes differ.
 enum HyperLogLogShapes {
     static let family = ShapeFamily("hyperloglog", kinds: [], shapes)
 

@@ -1,5 +1,5 @@
-// Shapes of commands that the peer does not have, or answers otherwise each time: for runs without a peer, which compare Coracle with
-// itself in other surroundings.
+// Shapes of commands that Redis lacks or whose replies vary. They are for runs without Redis, which compare Coracle with itself
+// in different environments.
 enum OwnShapes {
     static let family = ShapeFamily("own", kinds: [.hash], FieldDeadlineShapes.family.shapes + others)
 

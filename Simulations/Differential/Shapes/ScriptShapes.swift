@@ -2,15 +2,15 @@ import Base
 import Database
 import RESP
 
-/// Scripts and functions around commands of all families.
+/// Shapes of scripts and functions that call commands of all families.
 ///
-/// The texts are few and fixed. The commands that they carry out are drawn as for any other step, and come as arguments, with `|` between two
-/// of them: so a failing sequence is made shorter in the usual way, and the comparison knows what was called.
+/// There are a few fixed scripts. The commands that they call are generated like any other step and passed as arguments,
+/// separated by `|`. So a failing sequence can be shrunk as usual, and the comparison knows which commands were called.
 enum ScriptShapes {
     static let family = ShapeFamily(
         "script", kinds: [.string, .number, .list, .hash, .set, .sortedSet], scripts + functions)
 
-    /// Stands between two commands.
+    /// Separates two commands.
     static let separator = "|".word
 
     private static let scripts: [CommandShape] = [
@@ -48,7 +48,7 @@ enum ScriptShapes {
         return words
     }
 
-    /// A command whose reply hangs on nothing but the data.
+    /// A command whose reply depends only on the data.
     private static func command(_ g: Generator) -> [Word] {
         while true {
             let shape = g.pick(families).pick(g)
@@ -66,14 +66,14 @@ enum ScriptShapes {
         [.exact, .unordered, .unorderedPairs, .scores].contains(shape.rule) && !left.contains(shape.name)
     }
 
-    /// Their replies differ for reasons that are known, or change with the time: they are compared by themselves.
+    /// Commands whose replies have known differences or depend on time. They are compared only outside scripts.
     private static let left: Set<String> = [
         "dbsize", "lpos", "restore", "xread", "xreadgroup", "xclaim", "xautoclaim", "xsetid", "xinfo groups", "xinfo stream",
         "xinfo consumers", "xpending", "object encoding", "object refcount", "object idletime", "object freq", "zrank",
         "zrevrank", "flushall", "flushdb", "function flush", "swapdb",
     ]
 
-    /// The commands that a step gives to a script.
+    /// The commands that a step passes to a script.
     static func commands(of step: Step) -> [Step] {
         guard step.words.count > 3, let keys = step.words[2].withView({ parseInteger($0) }), keys >= 0,
             keys < Int64(step.words.count - 3)
@@ -81,15 +81,15 @@ enum ScriptShapes {
         return step.words.dropFirst(3 + Int(keys)).split(separator: separator).map { Step(Array($0)) }
     }
 
-    // MARK: texts
+    // MARK: script sources
 
-    /// Makes a list of commands from the arguments.
+    /// Lua code that splits the arguments into a list of commands.
     private static let opening = """
         local c={{}} for _,a in ipairs(ARGV) do if a=='|' then c[#c+1]={} else table.insert(c[#c],a) end end \
         local call,pcall_=redis.call,redis.pcall\u{20}
         """
 
-    /// What scripts do with them.
+    /// The script bodies that use that list.
     private static let bodies = [
         "return call(unpack(c[1]))",
         "return pcall_(unpack(c[1]))",
@@ -114,7 +114,7 @@ enum ScriptShapes {
             + "{verbatim_string={format='txt',string='t'}}}",
     ]
 
-    /// Scripts that are wrong from the beginning, or that have flags. None fails with a table without text: that ends Redis 7.0.
+    /// Scripts that are invalid or have flags. None raises a table without an error text, because that crashes Redis 7.0.
     private static let others = [
         "", "return", "return return", "return redis.call()", "return redis.call('get',{})", "return redis.nosuch()", "x=1",
         "return x", "return redis.call('nosuch')", "return redis.call('get')", "return redis.call('eval','return 1',0)",

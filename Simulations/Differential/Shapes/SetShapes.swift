@@ -6,7 +6,7 @@ enum SetShapes {
 
     private static let changing: [CommandShape] = [
         CommandShape("sadd", weight: 35) { g in
-            // Sets of integers alone have a form of their own.
+            // Sets that hold only integers have their own encoding.
             let integers = g.chance(40)
             return [g.key(.set)] + g.several(5, many: 300) { [integers ? integerMember(g) : g.member()] }
         },

@@ -9,7 +9,7 @@ enum SortShapes {
                 + (stores ? [g.word("STORE"), g.chance(80) ? g.key(.list) : g.anyKey()] : [])
         },
         CommandShape("sort_ro", .sorted, weight: 12, isSpoilt: false) { g in [source(g)] + options(g, stores: false) },
-        // Something to sort by.
+        // Commands that create data and weights to sort.
         CommandShape("mset", weight: 8) { g in
             g.several(4) { ["s\(g.number(1...3))".word, g.chance(70) ? "\(g.number(-9...9))".word : g.value()] }
         },
@@ -38,7 +38,7 @@ enum SortShapes {
 
     private static func source(_ g: Generator) -> Word { g.key(g.pick([.list, .list, .set, .sortedSet])) }
 
-    /// With ALPHA and BY equal weights leave the order open, so such a result is not stored.
+    /// With ALPHA and BY, the order of equal weights is unspecified, so such a result is not stored.
     private static func options(_ g: Generator, stores: Bool) -> [Word] {
         let by = g.maybe(35, [g.word("BY"), g.pick(["s*", "h*->a", "nosort", "n*", "*", "h*->", "x*y*"]).word])
         return by + g.maybe(30, g.limit())
@@ -46,7 +46,7 @@ enum SortShapes {
             + g.maybe(40, [g.word(of: "ASC", "DESC")]) + (by.isEmpty || !stores ? g.maybe(40, [g.word("ALPHA")]) : [])
     }
 
-    /// A payload of redis-server 7.0; one of ten is damaged.
+    /// A DUMP payload from redis-server 7.0. One in ten is corrupted.
     private static func payload(_ g: Generator) -> Word {
         var bytes = bytes(g.pick(payloads))
         if g.chance(10) {
@@ -61,7 +61,7 @@ enum SortShapes {
         return stride(from: 0, to: digits.count - 1, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
     }
 
-    /// What DUMP of redis-server 7.0 says to strings, lists, sets, hashes and sorted sets, in small forms and large ones.
+    /// DUMP payloads from redis-server 7.0 for strings, lists, sets, hashes and sorted sets, in compact and large encodings.
     private static let payloads = [
         "00c00c0a003c2af8515c04bcd5", "000b68656c6c6f20776f726c640a000bfc49b9a6c7a034",
         "00c3093c017878e02f000178780a00136a4bd61cb507ae", "000d313039393531313632373737360a00dcd5c1feb95f4c57",

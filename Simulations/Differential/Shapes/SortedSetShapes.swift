@@ -62,7 +62,7 @@ enum SortedSetShapes {
         CommandShape("zcount") { g in [g.key(.sortedSet), g.scoreBound(), g.scoreBound()] },
     ]
 
-    /// The commands that order by name; their keys have equal scores, mostly.
+    /// The lexicographic commands. Their keys usually have equal scores.
     private static let byName: [CommandShape] = [
         CommandShape("zadd", .scores, weight: 20) { g in
             [g.key(.lexicalSet)] + g.several(5, many: 150) { ["0".word, g.member()] }

@@ -1,4 +1,4 @@
-// Shapes of the stream commands. No identifier comes from a clock (`*` alone), and no reply waits.
+// Shapes of the stream commands. No id is generated from the clock (a bare `*`), and no command blocks.
 enum StreamShapes {
     static let family = ShapeFamily("stream", kinds: [.stream], entries + groups + information)
 
@@ -63,15 +63,15 @@ enum StreamShapes {
         CommandShape("xinfo consumers", .streamTimes, weight: 6) { g in [g.key(.stream), group(g)] },
     ]
 
-    /// A number of entries; now and then the last one that there is, behind which counting goes on.
+    /// An entry count. Occasionally it is the largest integer, so that further counting overflows.
     private static func entries(_ g: Generator) -> Word { g.chance(10) ? "9223372036854775807".word : g.count() }
     private static func group(_ g: Generator) -> Word { g.chance(95) ? "g\(g.number(1...2))".word : "nogroup".word }
     private static func consumer(_ g: Generator) -> Word { "c\(g.number(1...3))".word }
 
-    /// Least idle times that every delivery has, or none but those that were set far back.
+    /// A minimum idle time that either all pending entries meet, or only those whose delivery time was set far back.
     private static func idle(_ g: Generator) -> Word { g.pick(["0", "0", "0", "4000000000", "-1", "abc"]).word }
 
-    /// An identifier behind those before, mostly.
+    /// An id that is usually greater than all earlier ones.
     private static func newID(_ g: Generator) -> Word {
         switch g.number(0...19) {
         case 0: return id(g)
@@ -83,7 +83,7 @@ enum StreamShapes {
         }
     }
 
-    /// An identifier that may be there.
+    /// An id that may exist.
     private static func id(_ g: Generator) -> Word {
         switch g.number(0...15) {
         case 0: g.pick(["0", "0-0", "abc", "", "1-1-1", "18446744073709551615", "99999-5", "-", "+"]).word

@@ -6,9 +6,9 @@ import Node
 import Restoring
 import Storage
 
-/// Why a run can't begin with a cut.
+/// Why a run cannot start from a snapshot.
 package enum BeginningError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Each node's state is needed: one that forgot its vote and its log is not what Raft allows for.
+    /// Every node's part is needed, because Raft does not allow a node to forget its vote and its log.
     case partsMissing([NodeID])
     case notOneCut(String)
     case damaged(StorageError)
@@ -24,12 +24,12 @@ package enum BeginningError: Error, Equatable, Sendable, CustomStringConvertible
 }
 
 extension Beginning {
-    /// The cluster of a cut, each node as if its process had ended at its record; what was in flight comes first
-    /// (docs/internals/snapshot-restoring.md, "Running on from a cut").
+    /// Rebuilds the cluster of a snapshot, as if each node had crashed when it recorded its state. Frames that were in flight are
+    /// delivered first (docs/internals/snapshot-restoring.md, "Running on from a cut").
     ///
     /// - Parameters:
-    ///   - log: of the run's nodes.
-    ///   - random: for what identities and files need.
+    /// - log: the log options of the run's nodes.
+    /// - random: the source of identity salts and file ids.
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], log: LogOptions, random: inout RandomGenerator
     ) throws(BeginningError) {
@@ -42,7 +42,7 @@ extension Beginning {
         }
         let nodes = parts.map(\.part.run.node)
         let numbers = (1...(nodes.last?.rawValue ?? 1)).map { NodeID($0) }
-        // Machines are numbered without gaps; those of members that are gone stay off.
+        // Machines are numbered without gaps, so removed members get machines that stay off.
         gone = numbers.filter { !nodes.contains($0) }
         identities = numbers.map { NodeIdentity(clusterID: parts[0].header.clusterID, nodeID: $0, salt: random.next()) }
         files = numbers.map { _ in [:] }
@@ -69,7 +69,7 @@ extension Beginning {
         (knownBy, knownIn) = (best?.state.run.node ?? nodes[0], best?.state.term ?? .zero)
     }
 
-    /// The terms of what is known to be committed, as far back as some log tells without a gap.
+    /// The terms of the entries known to be committed, as far back as the logs reach without a gap.
     private static func committed(_ parts: [SnapshotPartFile]) -> (from: LogIndex, terms: [Term]) {
         var index = parts.map(\.state.commitIndex).max() ?? .zero
         var terms: [Term] = []
@@ -84,11 +84,11 @@ extension Beginning {
 
     // MARK: frames
 
-    /// What was in flight to a node and still means something there.
+    /// The frames in flight to a node that are still valid after a restart.
     ///
-    /// Messages of Raft may come at any time later, and the terms say what they are worth: votes, appends, installs and their answers
-    /// are sent again. Everything else belongs to a run that is over: questions for a read index and their answers are numbered by the run
-    /// that asked, an answer could be taken for another one's; commands and pieces of state files are their sender's run's.
+    /// Raft messages may arrive arbitrarily late, and their terms make that safe. So votes, appends, installs and their responses
+    /// are resent. Everything else belongs to an incarnation that has ended. Read index requests are numbered per incarnation, so
+    /// an old response could be mistaken for a new one. Commands and state file chunks belong to their sender's incarnation.
     private static func frames(to receiver: SnapshotPartFile) -> [Frame] {
         var frames: [Frame] = []
         let to = receiver.part.run.node
@@ -108,7 +108,7 @@ extension Beginning {
 
     // MARK: files
 
-    /// Nothing was there before.
+    /// A visitor for recovering an empty log.
     private struct NoRecords: RecoveryVisitor {
         mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Consensus.Entry.Kind, payload: ByteView) {}
         mutating func hardState(group: GroupID, _ state: HardState) {}
@@ -119,7 +119,7 @@ extension Beginning {
         mutating func progress(bytesDone: Int, bytesTotal: Int) {}
     }
 
-    /// What a node finds at its next start: the state file of what it had applied, the rest of its log, its term and vote, its run.
+    /// Builds a node's data directory: a state file of what it had applied, the rest of its log, its term, vote and incarnation.
     private static func directory(
         of part: SnapshotPartFile, _ identity: NodeIdentity, _ options: LogOptions, fileID: UInt64
     ) throws(BeginningError) -> [FileName: [UInt8]] {

@@ -6,7 +6,7 @@ import Restoring
 import Storage
 
 extension Beginning {
-    /// A new cluster that begins with a restored state.
+    /// A new cluster that starts from a restored state.
     init(_ restoration: Restoration, nodes: Int, random: inout RandomGenerator) {
         let clusterID = ClusterID(high: random.next(), low: random.next())
         identities = []

@@ -5,9 +5,9 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// What a run begins with that does not begin with empty disks: the files of each node, and what the checkers are to take for known.
+/// The starting point of a run whose disks are not empty: each node's files, and the facts that the checkers may assume.
 package struct Beginning: Sendable {
-    /// A frame that is sent again, before anything else on the first link between two nodes.
+    /// A frame that is resent before anything else on the first link between two nodes.
     struct Frame: Sendable {
         var from: NodeID
         var to: NodeID
@@ -15,36 +15,36 @@ package struct Beginning: Sendable {
         var payload: [UInt8]
     }
 
-    /// What a node is known to have.
+    /// A node's known state.
     struct State: Sendable {
         var node: NodeID
         var appliedIndex: LogIndex
         var digest: UInt64
     }
 
-    /// By node, which are numbered from 1.
+    /// Indexed by node id minus 1.
     package internal(set) var identities: [NodeIdentity]
     var files: [[FileName: [UInt8]]]
-    /// Those that are members no more.
+    /// Nodes that are no longer members.
     var gone: [NodeID] = []
-    /// No clock shows less: the log's time does not go back.
+    /// No clock starts earlier than this, because the log's time never goes back.
     var wall: WallTime
-    /// The terms of the entries that are known to be committed, from `committedFrom` on; and by whom, in which term.
+    /// The terms of the entries known to be committed, from `committedFrom` on; and which node knew this, in which term.
     var committedFrom: LogIndex
     var committedTerms: [Term]
     var knownBy: NodeID
     var knownIn: Term
-    /// No entry of any log, or on its way, is of a later term.
+    /// The highest term of any entry in a log or in flight.
     var entryTerm: Term
     var states: [State]
-    /// Who led which term.
+    /// The known leaders and their terms.
     var leaders: [(node: NodeID, term: Term)] = []
     var frames: [Frame] = []
 
     package var nodeCount: Int { identities.count }
 }
 
-/// A directory in memory, which does at once what it is told.
+/// An in-memory directory that executes disk operations immediately.
 final class MemoryDirectory: RecoverySource {
     private(set) var files: [FileName: [UInt8]] = [:]
 

@@ -1,5 +1,5 @@
-/// What the keys hold when the clients start. In a run that continues from a cut, this is known only once the new leader has decided
-/// which inherited log entries are committed.
+/// The values of the keys when the clients start. In a run that continues from a snapshot, they are known only once the new
+/// leader has decided which inherited log entries are committed.
 struct InitialState {
     /// The clients wait while this is true.
     private(set) var isUndecided: Bool

@@ -4,19 +4,19 @@ import Node
 import Restoring
 import Storage
 
-/// What a run's snapshots are good for: now and then a new cluster is restored from one, or runs on from it, and what the clients of both saw
-/// is judged as one history.
+/// Checks that snapshots are usable. For some of them, a new cluster is restored or the old one is resumed, and the client
+/// histories before and after are checked together.
 extension Simulation {
-    /// The line of the trace behind one that has not failed.
+    /// The trace line that follows a continuation that passed.
     static let endOfContinuation = "that cluster has kept its promises"
 
-    /// Takes note of a node's record: which commands were sent and answered before it.
+    /// Notes the position in the client history at which a node recorded its state.
     func noteRecord(_ id: SnapshotID, on machine: Machine) {
         let isInScript = machine.seen.isInScript || machine.node?.machine.isSuspended == true
         continuations.noteRecord(id, at: history.mark, isInScript: isInScript)
     }
 
-    /// A snapshot has ended: perhaps another cluster goes on from it.
+    /// Called when a snapshot ends. May start another cluster from it.
     func continueFrom(_ manifest: SnapshotManifest) throws(Violation) {
         guard options.continuesFromCuts, manifest.outcome != .aborted else { return }
         guard continuations.drawWhetherToContinue(), let parts = try partsOnDisks(manifest) else { return }
@@ -27,7 +27,7 @@ extension Simulation {
         }
     }
 
-    /// The parts as they are on the simulated disks. Nil where one has rotted, or has gone for later ones.
+    /// Reads the parts from the simulated disks. Returns nil if one is damaged or was replaced by newer ones.
     private func partsOnDisks(_ manifest: SnapshotManifest) throws(Violation) -> [SnapshotPartFile]? {
         var parts: [SnapshotPartFile] = []
         for listed in manifest.parts {
@@ -37,7 +37,7 @@ extension Simulation {
         return parts
     }
 
-    /// Whether nobody came or went since: a cut that lacks a member of its own log may have no majority.
+    /// Whether the snapshot has exactly the current members. One that lacks a member of its own log may have no quorum.
     private func hasAllMembers(_ manifest: SnapshotManifest) -> Bool {
         let nodes = manifest.parts.map(\.run.node).sorted()
         return machines.allSatisfy { machine in
@@ -67,8 +67,9 @@ extension Simulation {
         try run(simulation, "was restored from snapshot \(manifest.id)")
     }
 
-    /// What the restored state holds must fit what the clients saw: what was answered before the cut is in it, what was sent behind it is not,
-    /// of the rest some may be. A strict cut is a point in real time; of another one the beginning and the end are known.
+    /// Checks the restored state against the client history. It must include commands answered before the cut and exclude those
+    /// sent after it; the rest are optional. A strict cut is a point in real time. For other cuts, only the first and last record
+    /// are known.
     private func judgeCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
         guard let marks = continuations.marks(of: manifest.id) else { unreachable("a cut has records") }
         for key in 0..<keys.count {
@@ -90,7 +91,7 @@ extension Simulation {
 
     private func keyValues(_ reader: StateReader) -> [KeyValue?] { (0..<keys.count).map { reader.value(of: keys.name($0)) } }
 
-    // MARK: clusters that run on
+    // MARK: resumed clusters
 
     private func runOn(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
         var beginningRandom = RandomGenerator(seed: continuations.random.next())
@@ -111,16 +112,16 @@ extension Simulation {
         try judgeCut(manifest, values, "with its logs decided by seed \(options.seed)")
     }
 
-    /// A short run on other ground.
+    /// The options of a short run with a new seed.
     private func continuation(nodes: Int) -> RunOptions {
         var next = RunOptions(seed: continuations.random.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
         next.registerCount = options.registerCount
         next.collections = options.collections
-        // Its log has orders to scripts for stretches of this length.
+        // The inherited log has entries that let scripts continue for quotas of this size.
         next.scriptQuota = options.scriptQuota
         next.clientCount = 3
         next.generatorCount = 1
-        // Its workers need their keys, and the state's other checkers expect no refusals.
+        // No memory limits: workers need their keys, and the other checkers expect no OOM errors.
         next.evictionPolicies = []
         next.takesSnapshots = false
         next.continuesFromCuts = false
@@ -135,7 +136,7 @@ extension Simulation {
         statistics.events += report.statistics.events
         statistics.simulatedMicroseconds += report.statistics.simulatedMicroseconds
         if let violation = report.violation {
-            // Where the bug is in the restoring, whatever follows from it is that one's.
+            // With a bug planted in restoring, every resulting failure is attributed to it.
             throw Violation(
                 options.planted == nil ? violation.kind : .restoration,
                 "a cluster that \(what), seed \(simulation.options.seed): \(violation.message)")
@@ -145,8 +146,8 @@ extension Simulation {
 }
 
 extension History {
-    /// The operations on `key` that were sent before one moment, with the outcomes that were known at another; all other outcomes are
-    /// unknown. What was refused is known to have done nothing, whenever.
+    /// The operations on `key` that were sent before `end`, with the outcomes known at `known`. All later outcomes become
+    /// unknown, except refusals, which never have an effect.
     func operations(on key: Int, sentBefore end: UInt64, answeredBefore known: UInt64) -> [Operation] {
         operations(on: key).filter { $0.invoked <= end }.map { operation in
             if operation.outcome == .refused || operation.returned.map({ $0 <= known }) ?? false { return operation }

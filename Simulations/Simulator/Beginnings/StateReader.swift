@@ -3,18 +3,18 @@ import Commands
 import Database
 import RESP
 
-/// Asks a state machine by commands, as a node does for a client that reads.
+/// Runs read-only commands directly on a state machine.
 struct StateReader {
     private let machine: StateMachine
 
     init(_ machine: StateMachine) { self.machine = machine }
 
-    /// The reply to a command that only reads, given as a text.
+    /// The reply to a read-only command whose arguments are separated by spaces.
     func ask(_ command: String, in database: Int) -> Reply {
         ask(command.split(separator: " ").map { Array($0.utf8) }, in: database)
     }
 
-    /// The reply to a command that only reads.
+    /// The reply to a read-only command.
     func ask(_ words: [[UInt8]], in database: Int = 0) -> Reply {
         let output = ByteBuffer(capacity: 256)
         let arguments = Arguments()
@@ -40,7 +40,7 @@ struct StateReader {
         return elements.compactMap { if case .bulk(let bytes) = $0 { bytes } else { nil } }
     }
 
-    /// What a key holds; nil where the model has no such values (a stream, scores that are no integers, a time to live).
+    /// A key's value; nil if the model cannot represent it (a stream, non-integer scores, a TTL).
     func value(of key: [UInt8]) -> KeyValue? {
         guard case .simple(let type) = ask("TYPE", key) else { return nil }
         let name = String(decoding: type, as: UTF8.self)

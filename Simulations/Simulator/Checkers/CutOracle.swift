@@ -2,25 +2,25 @@ import Base
 import DistributedSnapshot
 import Node
 
-/// Judges the cuts of distributed snapshots by what really happened: every frame that was sent and taken in, with vector clocks (Mattern,
-/// 1989), every record, and every piece of a reply that left a node. Nothing of it is known to the participants, and nothing that they say is
-/// taken for granted.
+/// Checks distributed snapshots against what really happened. It sees every frame sent and received, with vector clocks (Mattern,
+/// 1989), every node's record, and every reply that left a node. The nodes do not have this knowledge, and the oracle trusts none
+/// of their claims.
 ///
-/// - *Causality*: whoever recorded knows of no event of another node that lies behind that node's record, along any path; also when the
-///   snapshot came to nothing.
-/// - *Contents*: what the parts hold of a channel is exactly what was sent inside and received outside, byte for byte by checksum; the counts
-///   of frames delivered, in flight and lost are true.
-/// - *Real time*: between a node's record for a strict snapshot and the last record of all no reply leaves it.
+/// - *Causality*: when a node records, it depends on no event that another node had after its own record, directly or indirectly.
+///   This also holds for snapshots that fail.
+/// - *Contents*: a channel's recorded state is exactly the frames sent before the sender's record and received after the
+///   receiver's, compared by checksum. The counts of delivered, in-flight and lost frames are correct.
+/// - *Real time*: in a strict snapshot, a node sends no reply between its own record and the last node's.
 struct CutOracle {
     /// A frame with Raft messages or commands.
     private struct Frame {
         let checksum: UInt32
-        /// The sender's count of events at the sending, and the receiver's at the receipt; 0: not received.
+        /// The sender's event count when it was sent, and the receiver's when it was received (0 if it was not).
         let sentAt: Int
         var receivedAt = 0
-        /// The sender's vector clock at the sending, until it is received.
+        /// The sender's vector clock when it was sent. Cleared on receipt.
         var clock: [Int]
-        /// The sender's `runs` at the sending.
+        /// The sender's `runs` when it was sent.
         let runs: [UInt64]
     }
 
@@ -29,7 +29,7 @@ struct CutOracle {
         let from: Int
         let to: Int
         let incarnation: UInt64
-        /// Of the channels that this run of the sender opened to the receiver, from 1.
+        /// Its number among the channels that this incarnation of the sender opened to the receiver, from 1.
         let number: UInt64
         var frames: [Frame] = []
         var received = 0
@@ -44,7 +44,7 @@ struct CutOracle {
     private struct Record {
         let at: Int
         let clock: [Int]
-        /// Place in the order of all that the oracle was told.
+        /// Its position in the global order of records and replies.
         let order: UInt64
     }
 
@@ -54,28 +54,28 @@ struct CutOracle {
     }
 
     private let count: Int
-    /// By machine.
+    /// The vector clock of each machine.
     private var clocks: [[Int]]
-    /// By machine: the newest run of each node that its present run depends on, along any path.
+    /// For each machine: the newest incarnation of each node that its current incarnation depends on, directly or indirectly.
     private(set) var runs: [[UInt64]]
-    /// In the order of their opening; and by link and sending side.
+    /// All channels in the order of opening, and indexed by link and sending side.
     private var channels: [Channel] = []
     private var open: [UInt64: Channel] = [:]
-    /// Channels opened, by sender and receiver, in the sender's present run.
+    /// The number of channels opened by the sender's current incarnation, by sender and receiver.
     private var opened: [[UInt64]]
     private var records: [Place: Record] = [:]
     private var parts: [Place: SnapshotPart] = [:]
-    /// By machine: when replies left, oldest first.
+    /// For each machine: when it sent replies, oldest first.
     private var departures: [[UInt64]]
     private var order: UInt64 = 0
     /// The outcome of each snapshot whose initiator concluded it.
     private(set) var outcomes: [SnapshotID: SnapshotOutcome] = [:]
-    /// The parts that manifests name, but for those of aborted snapshots.
+    /// The parts listed in manifests, except those of aborted snapshots.
     private(set) var named: [(id: SnapshotID, machine: Int)] = []
-    /// What the snapshot that ended last lacks.
+    /// What was missing from the most recent snapshot.
     private(set) var lastDefects = ""
     private(set) var strictCount = 0
-    /// Frames in flight in the cuts that were judged.
+    /// The number of in-flight frames in the checked snapshots.
     private(set) var framesInFlight = 0
 
     init(machines count: Int) {
@@ -86,9 +86,10 @@ struct CutOracle {
         departures = Array(repeating: [], count: count)
     }
 
-    // MARK: what happens
+    // MARK: events
 
-    /// The machine's node begins a new run: what it numbers begins anew. What it knew may be on its disk.
+    /// A node starts a new incarnation. Its channel numbers restart, but its vector clock stays, because what it knew may be on
+    /// its disk.
     mutating func starts(_ machine: Int, run: UInt64) {
         opened[machine] = Array(repeating: 0, count: count)
         runs[machine] = (0..<count).map { $0 == machine ? run : 0 }
@@ -139,7 +140,7 @@ struct CutOracle {
         if records.updateValue(record, forKey: Place(id: id, machine: machine)) != nil {
             throw Violation(.cut, "node \(machine + 1) records snapshot \(id) twice")
         }
-        // Who hears late of a snapshot that was given up records for nothing: no manifest names the part.
+        // A node may learn late of an aborted snapshot and still record. No manifest lists that part.
         if outcomes[id] == .aborted { return }
         for other in 0..<count where other != machine {
             guard let earlier = records[Place(id: id, machine: other)] else { continue }
@@ -148,7 +149,7 @@ struct CutOracle {
         }
     }
 
-    /// What `one` knows of `other` must lie before the other's record.
+    /// Everything that `one` knows about the sender must precede the sender's record.
     private func compare(
         _ one: Record, of machine: Int, _ other: Record, of sender: Int, _ id: SnapshotID
     ) throws(Violation) {
@@ -163,19 +164,19 @@ struct CutOracle {
         parts[Place(id: part.id, machine: machine)] = part
     }
 
-    /// Snapshots that a machine's node recorded behind one. (Ids and moments need not be in the same order.)
+    /// The number of snapshots that a machine recorded after `id`, by id or by time. The two orders may differ.
     func recordsBehind(_ id: SnapshotID, _ machine: Int) -> Int {
         let order = records[Place(id: id, machine: machine)]?.order ?? 0
         return records.count { $0.key.machine == machine && $0.key.id != id && ($0.key.id > id || $0.value.order > order) }
     }
 
-    /// A part that was read back.
+    /// Checks a part that was read back from disk.
     func finds(_ part: SnapshotPart, _ machine: Int) throws(Violation) {
         if parts[Place(id: part.id, machine: machine)] == part { return }
         throw Violation(.cut, "snapshot \(part.id): the part that node \(machine + 1) has stored is not the one that it made")
     }
 
-    // MARK: judgement
+    // MARK: checks
 
     mutating func concludes(_ manifest: SnapshotManifest) throws(Violation) {
         outcomes[manifest.id] = manifest.outcome
@@ -194,7 +195,7 @@ struct CutOracle {
         if manifest.isStrict { try judgeTime(manifest) }
     }
 
-    /// The contents of the channels to one node.
+    /// Checks the recorded contents of the channels to one node.
     private mutating func judge(_ part: SnapshotManifest.Part, _ manifest: SnapshotManifest) throws(Violation) {
         let receiver = Int(part.run.node.rawValue) - 1
         guard let stored = parts[Place(id: manifest.id, machine: receiver)], stored.summary == part.summary else {
@@ -223,7 +224,7 @@ struct CutOracle {
         }
     }
 
-    /// Frames that were sent inside and received outside.
+    /// The frames that were sent before the sender's record and received after the receiver's.
     private func inFlight(_ channel: Channel, _ id: SnapshotID) -> [Frame] {
         guard let sender = records[Place(id: id, machine: channel.from)],
             let receiver = records[Place(id: id, machine: channel.to)]
@@ -231,7 +232,7 @@ struct CutOracle {
         return channel.frames.prefix(channel.received).filter { $0.sentAt <= sender.at && $0.receivedAt > receiver.at }
     }
 
-    /// The counts of one channel.
+    /// Checks the frame counts of one channel.
     private func judge(_ listed: SnapshotManifest.Channel, _ manifest: SnapshotManifest) throws(Violation) {
         let from = Int(listed.from.node.rawValue) - 1
         let to = Int(listed.to.rawValue) - 1

@@ -2,20 +2,21 @@ import Base
 import Consensus
 import Storage
 
-/// The entries and votes that are durable on one disk, and those that ever were, read from the bytes of its writes: what its node has, and had, the
-/// right to promise.
+/// Tracks which entries and votes are durable on one disk, and which ever were, by decoding its writes. A node may acknowledge
+/// only these.
 final class DiskPromises {
     private let frames: FrameContents
-    /// The last entry of each term. One leader wrote them all, so who had that one had those before it.
+    /// The highest index ever stored for each term. One leader wrote all entries of a term, so the disk also had the earlier
+    /// ones.
     private var reach: [(term: Term, index: LogIndex)] = []
-    /// The log that a start would find now.
+    /// The log that a restart would recover now.
     private var present: [(term: Term, first: LogIndex, last: LogIndex)] = []
     private var votes: [HardState] = []
-    /// As written last.
+    /// The most recently written term and vote.
     private(set) var hardState = HardState(term: .zero)
-    /// What this run has written last of each other node.
+    /// The last known state of each peer, as most recently written by this incarnation.
     private(set) var memories: [PeerMemory] = []
-    /// Bytes of all writes to the log.
+    /// The total bytes written to the log.
     private(set) var writtenBytes = 0
 
     init(of identity: NodeIdentity) { frames = FrameContents(of: identity) }
@@ -26,7 +27,7 @@ final class DiskPromises {
         frames.read(block, entry: { note($0, $1) }, hardState: { note($0) }, memory: { note($0) })
     }
 
-    /// What a start has found: a disk may come with a log, and a torn write may have all of its blocks.
+    /// Adopts the log that a restart recovered. A disk may start with a log, and a torn write may happen to be complete.
     func recovered(_ raft: Raft) {
         let runs = raft.log.runs
         present = zip(runs, runs.dropFirst().map(\.first.previous) + [raft.lastIndex]).map { ($0.term, $0.first, $1) }
@@ -39,12 +40,12 @@ final class DiskPromises {
 
     func had(_ index: LogIndex, of term: Term) -> Bool { reach.last { $0.term == term }.map { $0.index >= index } ?? false }
 
-    /// Whether a log reached so far, of whichever term.
+    /// Whether the log ever reached this index, in any term.
     func reached(_ index: LogIndex) -> Bool { reach.reversed().contains { $0.index >= index } }
 
     func hadVote(for candidate: NodeID, in term: Term) -> Bool { votes.contains(HardState(term: term, vote: candidate)) }
 
-    /// An entry takes the place of all from its index on.
+    /// Notes an entry, which replaces all entries from its index on.
     func note(_ index: LogIndex, _ term: Term) {
         while let run = present.last, run.first >= index { present.removeLast() }
         let run = present.popLast()

@@ -1,12 +1,11 @@
 import Base
 
-/// A list to which only unique elements are pushed, and from which they are popped, one at a time.
+/// The check for a list on which clients push unique elements and pop them one at a time.
 extension ExactlyOnce {
-    /// Checks that no element is lost and none comes twice: what was acknowledged as pushed was popped by somebody, is still there,
-    /// or may have been popped by a command whose reply nobody saw; what came out had been pushed, and came out once.
+    /// Checks that no element is lost or duplicated. Every acknowledged push was popped, is still in the list, or may have been
+    /// taken by a pop with an unknown outcome. Every popped element was pushed, and was popped once.
     ///
-    /// - Parameters:
-    ///   - final: what the list holds in the end.
+    /// - Parameter final: the list's final contents.
     package static func checkQueue(_ history: [Operation], final: [[UInt8]]) throws(Violation) {
         var pushes: [[UInt8]: Operation] = [:]
         var seen: [[UInt8]: Operation?] = [:]
@@ -55,7 +54,7 @@ extension ExactlyOnce {
         throw Violation(.exactlyOnce, "a push was answered with \(reply): \(operation)")
     }
 
-    /// Every element that came out or is there was sent, not refused, and did not come out before it was sent.
+    /// Checks that every popped or remaining element was pushed and not refused, and was not popped before its push was sent.
     private static func demandPushed(_ seen: [[UInt8]: Operation?], _ pushes: [[UInt8]: Operation]) throws(Violation) {
         for (element, pop) in seen.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             guard let push = pushes[element] else {

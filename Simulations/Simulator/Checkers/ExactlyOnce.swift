@@ -1,7 +1,7 @@
 import Base
 
-/// Checks that every acknowledged command on a key had its effect exactly once, and every one of unknown outcome at most once,
-/// by what the key holds in the end. Much cheaper than the search for an order, and it names the command that was lost or doubled.
+/// Uses a key's final value to check that every acknowledged command took effect exactly once, and every command with an unknown
+/// outcome at most once. This is much cheaper than a linearizability search, and it names the lost or duplicated command.
 package enum ExactlyOnce {
     /// A counter that started at 0 and that only `increment` changed.
     package static func checkCounter(_ history: [Operation], final: Int64) throws(Violation) {
@@ -24,17 +24,17 @@ package enum ExactlyOnce {
         }
     }
 
-    /// All sums of some of the amounts. The amounts are small and repeat, so there are few sums.
+    /// All subset sums. The amounts are small and repeat, so there are few sums.
     private static func sums(_ amounts: [Int64]) -> Set<Int64> {
         var sums: Set<Int64> = [0]
         for amount in amounts { sums.formUnion(sums.map { $0 + amount }) }
         return sums
     }
 
-    /// A string that started empty and to which only `append` added, each time a token of its own, closed by ";". The reply of
-    /// each append is where its token ends, so the final string shows the order of all of them. With that order known, this
-    /// decides linearizability too: every answer must fit the string as it was at some moment, and the moments must not
-    /// contradict the order in which commands were sent and answered.
+    /// Checks a ledger: a string that started empty and that only `append` changed, each time with a unique token ending in ";".
+    /// Each append's reply is the end offset of its token, and the final string shows the order of all appends. That order also
+    /// decides linearizability: every reply must match the string at some moment, and those moments must agree with the real-time
+    /// order.
     package static func checkLedger(_ history: [Operation], final: [UInt8]) throws(Violation) {
         let ends = try tokenEnds(final)
         var known = 0
@@ -70,7 +70,7 @@ package enum ExactlyOnce {
         }
     }
 
-    /// How long the ledger was when a read saw it; nil when the read says nothing of it.
+    /// The ledger's length as seen by a read; nil if the operation does not reveal it.
     private static func seenLength(
         _ operation: Operation, ends: [[UInt8]: Int], final: [UInt8]
     ) throws(Violation) -> Int? {
@@ -90,7 +90,8 @@ package enum ExactlyOnce {
         return length
     }
 
-    /// What was sent after another command's reply saw at least what that one saw; an append stands behind it.
+    /// Checks real-time order: a command sent after another's reply must see at least what that one saw, and an append must
+    /// follow it.
     private static func checkOrder(
         _ history: [Operation], ends: [[UInt8]: Int], answered: [(operation: Operation, length: Int)]
     ) throws(Violation) {
@@ -116,7 +117,7 @@ package enum ExactlyOnce {
         }
     }
 
-    /// The tokens of a ledger, in order; nil where it is none.
+    /// The tokens of a ledger, in order; nil if the string is not a valid ledger.
     static func tokens(_ ledger: [UInt8]) -> [[UInt8]]? {
         guard let ends = try? tokenEnds(ledger) else { return nil }
         return ends.sorted { $0.value < $1.value }.map(\.key)

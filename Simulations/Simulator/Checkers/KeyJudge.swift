@@ -1,17 +1,17 @@
 import Base
 
-/// Judges the whole history of one key, by the means that fit its use.
+/// Checks the whole history of one key, with the checkers that suit its use.
 struct KeyJudge {
     let name: [UInt8]
     let use: KeySpace.Use
-    /// What the key held before the first command.
+    /// The key's value before the first command.
     var initial = KeyValue.absent
 
-    /// Throws when the history breaks a promise. False when that is too hard to decide.
+    /// Throws if the history is invalid. Returns false if the search for a linearization gave up.
     ///
     /// - Parameters:
-    ///   - operations: in the order of invocation; none may be pending.
-    ///   - final: what the key holds behind all of them and nobody changes any more, when that is known otherwise than by a last read.
+    /// - operations: in the order of invocation; none may be pending.
+    /// - final: the key's value after all of them, if it is known from something other than a final read.
     func judge(_ operations: [Operation], final: KeyValue? = nil) throws(Violation) -> Bool {
         do throws(Violation) {
             if try isCounted(operations, final) { return true }
@@ -35,7 +35,8 @@ struct KeyJudge {
         return observation
     }
 
-    /// Counts what happened to a key whose end shows it. Returns whether that decides about the key's whole history.
+    /// Runs the `ExactlyOnce` check for the key's use, if it has one. Returns true if no linearizability search is needed after
+    /// that.
     private func isCounted(_ operations: [Operation], _ final: KeyValue?) throws(Violation) -> Bool {
         switch use {
         case .counter:
@@ -56,7 +57,7 @@ struct KeyJudge {
         }
     }
 
-    /// Commands that would have led to what the key held at first.
+    /// Synthetic operations that would have produced the key's initial value.
     private var inherited: [Operation] {
         func done(_ command: KeyCommand, _ reply: Int) -> Operation {
             var operation = Operation(connection: -1, key: 0, command: command, invoked: 0)
@@ -79,7 +80,7 @@ struct KeyJudge {
         }
     }
 
-    /// What the last read of a string found.
+    /// The final value of a string: `final` if given, otherwise the result of the last read.
     private func lastString(_ operations: [Operation], _ final: KeyValue?) -> [UInt8]? {
         switch final {
         case .string(let bytes): return bytes
@@ -94,7 +95,7 @@ struct KeyJudge {
         return nil
     }
 
-    /// What the last read of a list found.
+    /// The final value of a list: `final` if given, otherwise the result of the last read.
     private func lastElements(_ operations: [Operation], _ final: KeyValue?) -> [[UInt8]]? {
         switch final {
         case .list(let elements): return elements

@@ -1,7 +1,6 @@
 import Base
 
-/// What a key holds, and what one machine that does one thing after the other would answer: the sequential specification
-/// that histories are held against.
+/// A key's value, and the replies that a single sequential server would give. This is the specification for checking histories.
 package enum KeyValue: Hashable, Sendable, CustomStringConvertible {
     case absent
     case string([UInt8])
@@ -11,16 +10,16 @@ package enum KeyValue: Hashable, Sendable, CustomStringConvertible {
     /// Members with their scores, which here are integers.
     case sortedSet([[UInt8]: Int64])
 
-    /// What became of a command.
+    /// The result of executing a command on the model.
     package struct Step {
-        /// Whether the reply is the one that the key's content demands.
+        /// Whether the observed reply matches the model's.
         package var isLegal: Bool
-        /// What the key holds afterwards.
+        /// The key's value afterwards.
         package var next: KeyValue
     }
 
-    /// Executes `command`; `reply` nil stands for any reply (its outcome is unknown). A reply in no order is given as
-    /// `KeyCommand.canonical` makes it.
+    /// Executes `command`. A nil `reply` (an unknown outcome) matches anything. Unordered replies must be in the form that
+    /// `KeyCommand.canonical` returns.
     package func step(_ command: KeyCommand, reply: Reply?) -> Step {
         let (expected, next) = execute(command)
         guard let reply else { return Step(isLegal: true, next: next) }
@@ -30,7 +29,7 @@ package enum KeyValue: Hashable, Sendable, CustomStringConvertible {
         return Step(isLegal: reply == expected, next: next)
     }
 
-    /// The reply (of an error only its beginning) and what the key holds afterwards.
+    /// Returns the reply (only a prefix for an error) and the key's new value.
     package func execute(_ command: KeyCommand) -> (Reply, KeyValue) {
         switch command {
         case .get, .getSet, .setAndGet, .getAndDelete: getting(command)

@@ -1,6 +1,7 @@
 import Base
 
-/// Which commands can be next, the most promising first. Any order gives the same verdict; a good one gives it soon.
+/// The search heuristic: which commands can come next, most promising first. The order affects only the search time, not the
+/// verdict.
 extension LinearizabilityChecker {
     /// The commands that can be next, in the order in which they are to be tried.
     mutating func choicesHere() -> [Choice] {
@@ -8,7 +9,7 @@ extension LinearizabilityChecker {
         var blind: [Choice] = []
         var waiting: [Int] = []
         var entry = following[head]
-        // Everything before the first reply runs at the same time.
+        // All commands invoked before the first remaining reply are concurrent.
         while entry != head, entry & 1 == 0 {
             let operation = entry / 2
             entry = following[entry]
@@ -17,7 +18,7 @@ extension LinearizabilityChecker {
                 continue
             }
             let choice = Choice(operation: operation, next: next)
-            // A read that fits changes nothing and can't fit better later: it is taken now, and nothing else is tried.
+            // A matching read changes nothing, so there is no reason to delay it. Take it now and try nothing else.
             if operations[operation].command.isRead { return [choice] }
             if isBlind(operation) { blind.append(choice) } else { telling.append(choice) }
         }
@@ -25,14 +26,14 @@ extension LinearizabilityChecker {
         return telling + order(blind, waiting: waiting + telling.map(\.operation)) + unknownChoices(before: bound, waiting)
     }
 
-    /// Answered in the same way whatever the key holds.
+    /// Whether the command is a blind write, whose reply does not depend on the key's value.
     private func isBlind(_ operation: Int) -> Bool {
         if case .set = operations[operation].command { return true }
         return false
     }
 
-    /// Blind writes: first those whose value somebody waits for now, then those whose value nobody ever saw, then the others,
-    /// whose time is still to come.
+    /// Orders blind writes: first those whose value a waiting command needs now, then those whose value was never read, then
+    /// those whose value is needed later.
     private mutating func order(_ blind: [Choice], waiting: [Int]) -> [Choice] {
         if blind.count < 2 { return blind }
         var wanted: [Choice] = []
@@ -51,19 +52,19 @@ extension LinearizabilityChecker {
         return wanted + unseen + later
     }
 
-    /// Whether only the key's content keeps an answered command from being next.
+    /// Whether only the key's current value prevents an answered command from coming next.
     private mutating func isNext(_ operation: Int) -> Bool {
         values.needed[operation] >= 0 && wouldFit(operation, .string(valueText(operation)))
     }
 
-    /// What a command must have found to be answered as it was.
+    /// The value that a command must have read to give its reply.
     private func valueText(_ operation: Int) -> [UInt8] {
         if case .bulk(let bytes)? = replies[operation] { return bytes }
         return []
     }
 
-    /// Commands of unknown outcome that were sent before `bound`: first those that let an answered command follow that does not
-    /// fit without them.
+    /// The commands with an unknown outcome that were sent before `bound`. Those that enable a waiting answered command come
+    /// first.
     private mutating func unknownChoices(before bound: UInt64, _ waiting: [Int]) -> [Choice] {
         var helpful: [Choice] = []
         var others: [Choice] = []
@@ -84,7 +85,7 @@ extension LinearizabilityChecker {
         return helpful + others
     }
 
-    /// Whether the key holds what a command must have found, where that is known.
+    /// Whether the key has the value that the command must have read, if that value is known.
     func findsWhatItNeeds(_ operation: Int) -> Bool {
         let number = values.needed[operation]
         guard number >= 0 else { return true }
@@ -92,8 +93,8 @@ extension LinearizabilityChecker {
         return false
     }
 
-    /// Whether the key holds a value that commands besides this one must still find, and that nothing can bring back: then it
-    /// must not go yet.
+    /// Whether the current value must not be overwritten yet, because other commands still have to read it and no command can
+    /// recreate it.
     func isProtected(_ operation: Int) -> Bool {
         guard case .string(let bytes) = value, let number = values.numbers[bytes], values.isUnique[number] else { return false }
         return demand[number] > (values.needed[operation] == number ? 1 : 0)

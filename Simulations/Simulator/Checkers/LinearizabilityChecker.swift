@@ -1,36 +1,37 @@
 import Base
 
-/// Decides whether the history of one key could have come from one machine that executes one command at a time, each
-/// between its sending and its reply (Herlihy and Wing, 1990). Keys are independent, so a history is checked key by key.
+/// Decides whether the history of one key is linearizable: whether a single server could have executed the commands one at a
+/// time, each between its invocation and its reply (Herlihy and Wing, 1990). Keys are independent, so they are checked
+/// separately.
 ///
-/// The search is Wing and Gong's (1993) with Lowe's memory of positions already seen (2017): take any command that nothing
-/// unfinished precedes, execute it on the model, go on; go back when nothing fits. `LinearizabilityChecker+Choices` says in which
-/// order commands are tried, which decides how long it takes.
+/// The search is Wing and Gong's (1993) with Lowe's memoization of visited states (2017). It takes any command that no remaining
+/// command precedes, executes it on the model and continues, and backtracks when nothing matches.
+/// `LinearizabilityChecker+Choices` orders the candidates, which determines the search time.
 ///
-/// Commands of unknown outcome may be taken at any time after their sending, or never. They would make the search explode, so:
-/// - few of them are taken in a row at first, more only when that leads nowhere;
-/// - one that makes no difference to the command right behind it is not tried there: without it the rest would fit as well;
-/// - of several equal ones only the first is tried.
+/// A command with an unknown outcome may take effect at any time after its invocation, or never. To keep the search small:
+/// - only a few such commands are taken in a row at first, and more only if that fails;
+/// - one is not tried before a command that it does not affect, because the rest would match without it;
+/// - of several identical ones, only the first is tried.
 ///
-/// Commands of one connection on one key are taken in the order in which they were sent, also where their times overlap
-/// (pipelines): a connection sees its own earlier writes. Among commands of unknown outcome that order forbids most shortcuts;
-/// when the search with it takes too long, it is done again without it.
+/// One connection's commands are taken in the order of sending, even if they overlap in a pipeline, because a connection sees its
+/// own earlier writes. For commands with an unknown outcome, this order prevents most shortcuts. If the search takes too long, it
+/// is repeated without that constraint on them.
 package struct LinearizabilityChecker {
     package enum Verdict: Equatable, Sendable {
         case linearizable
-        /// No order fits: what can't be explained, in words.
+        /// No order matches. The text describes the conflict.
         case violation(String)
         /// The search took more steps than allowed.
         case undecided(steps: Int)
     }
 
-    /// A command that can be taken, and what the key holds then.
+    /// A command that can come next, and the key's value after it.
     struct Choice {
         var operation: Int
         var next: KeyValue
     }
 
-    /// A command that was taken, how to take it back, and what is left to try in its place.
+    /// A step of the search: the command taken, the state needed to undo it, and the remaining alternatives.
     private struct Frame {
         var operation: Int
         var before: KeyValue
@@ -41,15 +42,15 @@ package struct LinearizabilityChecker {
         var nextChoice: Int
     }
 
-    /// A position of the search: which commands are taken, and what the key holds.
+    /// A state of the search: the set of commands taken, and the key's value.
     private struct Position: Hashable {
         var taken: [UInt64]
         var value: KeyValue
-        /// How many commands of unknown outcome came last.
+        /// The number of consecutive commands with an unknown outcome that were taken last.
         var row: Int
         var digest: UInt64
 
-        /// With the value: writes in different orders take the same commands, and would all share one chain.
+        /// Includes the value. Otherwise all orders of the same writes would collide in the hash table.
         func hash(into hasher: inout Hasher) {
             hasher.combine(digest)
             hasher.combine(value)
@@ -59,7 +60,7 @@ package struct LinearizabilityChecker {
     let operations: [Operation]
     /// The reply of each operation; nil for an unknown one.
     let replies: [Reply?]
-    /// The operation before on the same connection, which must be taken first.
+    /// The previous operation on the same connection, which must be taken first.
     private let predecessor: [Int?]
     private let hasSuccessor: [Bool]
     /// Operations of unknown outcome, in the order of invocation.
@@ -67,13 +68,13 @@ package struct LinearizabilityChecker {
     private let digests: [UInt64]
     /// Operations with equal commands have equal numbers.
     private let commandNumbers: [Int]
-    /// The values that commands must have found.
+    /// The values that commands must have read.
     let values: ValueTable
-    /// How many operations that are not taken must find each value.
+    /// For each value, the number of remaining operations that must read it.
     private(set) var demand: [Int]
 
-    /// List of invocations and replies of answered commands that are not taken: entry `2 i` is operation i's invocation, `2 i + 1`
-    /// its reply; the last one is the head and the end.
+    /// A doubly linked list of the invocations and replies of the remaining answered commands. Entry `2 i` is operation i's
+    /// invocation and `2 i + 1` is its reply. The last entry is the sentinel.
     private(set) var following: [Int]
     private var preceding: [Int]
     let head: Int
@@ -82,13 +83,13 @@ package struct LinearizabilityChecker {
     private var takenDigest: UInt64 = 0
     private(set) var value: KeyValue
     private var frames: [Frame] = []
-    /// The unknown command that was taken last, when it makes sense only together with the next one.
+    /// The command with an unknown outcome that was just taken, if it is useful only when it affects the next command.
     private var lastUnknown: Int?
     private var valueBeforeUnknown = KeyValue.absent
-    /// Commands of unknown outcome that were taken last, one behind the other, and how many may be.
+    /// The number of consecutive commands with an unknown outcome that were taken last, and its limit.
     private(set) var row = 0
     let rowMax: Int
-    /// Whether that limit ever forbade anything.
+    /// Whether that limit ever pruned the search.
     var wasLimited = false
     private var answeredLeft: Int
     private var seen: Set<Position> = []
@@ -97,14 +98,14 @@ package struct LinearizabilityChecker {
     private var fewestLeft = Int.max
     private var bestValue = KeyValue.absent
     private var bestBlocker = 0
-    /// A later command that has found the value which the blocker would change.
+    /// A later command that read the value which the blocker would overwrite.
     private var bestWitness: Int?
 
     /// Checks the operations on one key.
     ///
     /// - Parameters:
-    ///   - history: in the order of invocation. None may be pending.
-    ///   - stepsMax: each search gives up after about so many.
+    /// - history: in the order of invocation. None may be pending.
+    /// - stepsMax: each search gives up after about this many steps.
     package static func check(_ history: [Operation], initial: KeyValue = .absent, stepsMax: Int = 400_000) -> Verdict {
         let short = min(stepsMax, 40 * history.count + 20_000)
         let searches: [(ordersUnknown: Bool, rowMax: Int, stepsMax: Int)] = [
@@ -127,7 +128,7 @@ package struct LinearizabilityChecker {
 
     private init(_ history: [Operation], initial: KeyValue, ordersUnknown: Bool, rowMax: Int) {
         self.rowMax = rowMax
-        // What was refused did nothing; a read that nobody saw the answer of says nothing.
+        // Refused commands had no effect, and reads without a reply constrain nothing.
         let operations = history.filter { operation in
             Base.check(operation.outcome != .pending, "a history is checked when all its commands have ended")
             return operation.outcome != .refused && !(operation.outcome == .unknown && operation.command.isRead)
@@ -214,7 +215,7 @@ package struct LinearizabilityChecker {
         return .linearizable
     }
 
-    /// What the key would hold after `operation`; nil when it can't be next.
+    /// The key's value after `operation`; nil if it cannot come next.
     mutating func attempt(_ operation: Int) -> KeyValue? {
         steps += 1
         if let before = predecessor[operation], !isTaken(before) { return nil }
@@ -228,14 +229,14 @@ package struct LinearizabilityChecker {
         return step.next
     }
 
-    /// Whether an answered command that could be next would be answered as it was if the key held `value`.
+    /// Whether an answered command could come next and match its reply if the key held `value`.
     mutating func wouldFit(_ operation: Int, _ value: KeyValue) -> Bool {
         steps += 1
         if let before = predecessor[operation], !isTaken(before) { return false }
         return value.step(operations[operation].command, reply: replies[operation]).isLegal
     }
 
-    /// Whether another command of unknown outcome, equal in every respect that matters, comes first in the list.
+    /// Whether an equivalent command with an unknown outcome comes earlier in the list.
     func hasEqualBefore(_ position: Int) -> Bool {
         let operation = unknowns[position]
         if hasSuccessor[operation] { return false }
@@ -246,7 +247,7 @@ package struct LinearizabilityChecker {
         }
     }
 
-    /// Whether the position behind a choice is new.
+    /// Marks the state after a choice as visited. Returns whether it is new.
     private mutating func remember(_ choice: Choice) -> Bool {
         let operation = choice.operation
         var bits = taken
@@ -313,7 +314,7 @@ package struct LinearizabilityChecker {
 
     // MARK: Explanation
 
-    /// Remembers the position that came furthest, and what did not fit there.
+    /// Remembers the state that got furthest and the command that blocked it, for the error message.
     private mutating func noteObstacle() {
         if answeredLeft >= fewestLeft { return }
         var entry = following[head]

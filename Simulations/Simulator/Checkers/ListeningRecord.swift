@@ -1,11 +1,12 @@
 import Base
 
-/// What is known of messages and of those who listen. From the reply to SUBSCRIBE to the end of the connection, or to UNSUBSCRIBE, a client gets
-/// every message of its channel, in the order of the log.
+/// Checks pub/sub delivery. From the reply to SUBSCRIBE until UNSUBSCRIBE or the end of the connection, a client must get every
+/// message of its channel, in log order.
 ///
-/// A client with a name goes on where its old connection broke: it gets every message since its first SUBSCRIBE at least once, some of them late.
+/// A named subscriber resumes where its old connection broke. It must get every message since its first SUBSCRIBE at least once,
+/// possibly late.
 ///
-/// A message is published by a transaction that also writes its number behind those before it: so the order of the log can be read in the end.
+/// The transaction that publishes a message also appends its number to a key, so the log order can be read at the end.
 struct ListeningRecord {
     private struct Message {
         let sentAt: Instant
@@ -13,11 +14,11 @@ struct ListeningRecord {
     }
 
     private enum Ending {
-        /// It goes on.
+        /// The subscription is still active.
         case none
-        /// The connection is lost, and what was on its way with it.
+        /// The connection broke, and the messages in flight were lost.
         case lost
-        /// The client has left, and asked for it at this moment.
+        /// The client unsubscribed with a command sent at this time.
         case left(askedAt: Instant)
     }
 
@@ -25,7 +26,7 @@ struct ListeningRecord {
         let channel: Int
         let connection: Int
         var since: Instant
-        /// It goes on through all connections of a client with a name.
+        /// Whether the subscription belongs to a named subscriber, and so spans connections.
         let returns: Bool
         var received: [Int] = []
         var ending = Ending.none
@@ -34,10 +35,10 @@ struct ListeningRecord {
     let channels: [String]
     private var messages: [Message] = []
     private var listenings: [Listening] = []
-    /// Messages that came to somebody.
+    /// The total number of messages received.
     private(set) var received = 0
 
-    /// - Parameter name: begins the names of all channels; nobody else's begin so.
+    /// - Parameter name: a unique prefix for the channel names.
     init(name: String, channels count: Int) { channels = (0..<count).map { "\(name).\($0)" } }
 
     // MARK: messages
@@ -58,15 +59,15 @@ struct ListeningRecord {
         text.first == "m" ? Int(text.dropFirst()).flatMap { messages.indices.contains($0) ? $0 : nil } : nil
     }
 
-    // MARK: listening
+    // MARK: subscriptions
 
-    /// A client has read that it listens to a channel. Returns the number of that.
+    /// A client has read the confirmation of its subscription. Returns the subscription's number.
     mutating func begin(_ channel: Int, connection: Int, returns: Bool = false, at time: Instant) -> Int {
         listenings.append(Listening(channel: channel, connection: connection, since: time, returns: returns))
         return listenings.count - 1
     }
 
-    /// A client with a name was told that messages are gone: it begins anew.
+    /// A named subscriber was told that messages are lost, so its subscription starts over.
     mutating func gap(_ listening: Int, at time: Instant) {
         listenings[listening].since = time
         listenings[listening].received = []
@@ -83,10 +84,10 @@ struct ListeningRecord {
     mutating func lost(_ listening: Int) { listenings[listening].ending = .lost }
     mutating func left(_ listening: Int, askedAt time: Instant) { listenings[listening].ending = .left(askedAt: time) }
 
-    // MARK: judging
+    // MARK: checks
 
-    /// Holds what everybody got of a channel against the messages as they stand in the log. While somebody who listens has not got all of them, the
-    /// result says who, and what.
+    /// Compares what each subscriber received on a channel with the messages in the log. If an active subscriber still lacks a
+    /// message, returns a description of it.
     func judge(_ channel: Int, log: [UInt8]) throws(Violation) -> String? {
         let order = String(decoding: log, as: UTF8.self).split(separator: ";").compactMap { number(of: $0) }
         var places: [Int: Int] = [:]
@@ -114,7 +115,7 @@ struct ListeningRecord {
             + "\(number), sent at \(seconds(messages[number].sentAt))"
     }
 
-    /// What a client that came back again and again has not got of all that was sent after it had begun to listen.
+    /// The first message published since a named subscriber subscribed that it has not received on any connection.
     private func firstMissed(_ listening: Listening, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int? {
         let received = Set(listening.received)
         if let strange = listening.received.first(where: { places[$0] == nil }) { throw unknown(listening, strange) }
@@ -123,9 +124,9 @@ struct ListeningRecord {
         return order[due...].first { !received.contains($0) }
     }
 
-    /// The place behind the last message that a client got, or had no right to.
+    /// Checks a subscriber's messages for gaps and order. Returns the log position of the next message that it is due.
     private func follow(_ listening: Listening, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int {
-        // Whatever was sent after the client had read that it listens, stands behind that in the log.
+        // A message sent after the client read its confirmation follows the subscription in the log.
         let due = order.firstIndex { messages[$0].sentAt > listening.since } ?? order.count
         guard let first = listening.received.first else { return due }
         guard var next = places[first] else { throw unknown(listening, first) }

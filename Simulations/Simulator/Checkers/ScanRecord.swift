@@ -1,12 +1,12 @@
 import Base
 
-/// What a client that scans knows: the elements that it puts in and takes out, and the scan that it has under way.
+/// Checks scans. It tracks the elements that the scanning client adds and removes, and its scan in progress.
 ///
-/// Redis's promise (SCAN, "Scan guarantees"): a whole scan returns every element that is there from its beginning to its end, and none
-/// that was gone before it began. Here a scan goes on where it was after a leader change and on other nodes, and each of its
-/// pages is linearizable: what was certainly gone when the page was asked for is not on it.
+/// Redis guarantees (SCAN, "Scan guarantees") that a full scan returns every element that exists from its start to its end, and
+/// none that was removed before it started. In Coracle a cursor also stays valid after a leader change and on other nodes. Each
+/// page is linearizable: it has no element that was definitely removed before the page was requested.
 struct ScanRecord {
-    /// What is scanned.
+    /// The collection that is scanned.
     enum Place: CaseIterable, Sendable { case keys, hash, set, sortedSet }
 
     private struct Element {
@@ -17,21 +17,21 @@ struct ScanRecord {
 
     let place: Place
     private let name: String
-    /// Elements are put in until there are so many, then taken out until few are left, and so on: tables grow and shrink under the scan.
+    /// The collection grows to this size, shrinks to a few elements, and repeats, so hash tables are resized during scans.
     private let sizeMax: Int
     private var grows = true
     private var elements: [Element] = []
 
     private var cursor: [UInt8] = Array("0".utf8)
-    /// When the scan under way was begun; nil between two.
+    /// When the current scan started; nil between scans.
     private var began: Instant?
     private var isSeen: [Bool] = []
-    /// Scans that came to their end.
+    /// The number of completed scans.
     private(set) var completed = 0
 
     /// - Parameters:
-    ///   - name: begins the names of all keys that the client uses; nobody else's begin so.
-    ///   - sizeMax: elements that there are at most, about.
+    /// - name: a unique prefix for the client's keys.
+    /// - sizeMax: the approximate maximum number of elements.
     init(place: Place, name: String, sizeMax: Int) {
         check(sizeMax > 0, "a scan needs something to find")
         self.place = place
@@ -41,7 +41,7 @@ struct ScanRecord {
 
     // MARK: changes
 
-    /// The next change: numbers of elements to put in, or to take out.
+    /// Draws the next change: the numbers of the elements to add or remove.
     mutating func drawChange(_ random: inout RandomGenerator) -> (adds: Bool, numbers: [Int]) {
         let present = elements.indices.filter { elements[$0].addedAt != nil && elements[$0].removeSentAt == nil }
         if present.count >= sizeMax { grows = false }
@@ -52,7 +52,7 @@ struct ScanRecord {
         return (false, Array(present[start..<min(present.count, start + count)]))
     }
 
-    /// Elements are about to be put in.
+    /// Elements are about to be added.
     mutating func adding(_ numbers: [Int]) {
         check(numbers.first == elements.count, "numbers are given once")
         elements += numbers.map { _ in Element() }
@@ -60,7 +60,7 @@ struct ScanRecord {
 
     mutating func added(_ numbers: [Int], at time: Instant) { for number in numbers { elements[number].addedAt = time } }
 
-    /// Elements are about to be taken out.
+    /// Elements are about to be removed.
     mutating func removing(_ numbers: [Int], at time: Instant) {
         for number in numbers {
             check(
@@ -73,7 +73,7 @@ struct ScanRecord {
 
     // MARK: pages
 
-    /// The next page is about to be asked for.
+    /// The next page is about to be requested.
     mutating func asking(at time: Instant) {
         if began != nil { return }
         began = time
@@ -81,7 +81,7 @@ struct ScanRecord {
         isSeen = []
     }
 
-    /// A page that was asked for at `sentAt` has come at `time`.
+    /// Checks a page that was requested at `sentAt` and arrived at `time`.
     mutating func take(_ reply: Reply, sentAt: Instant, at time: Instant) throws(Violation) {
         guard case .array(let parts) = reply, parts.count == 2, case .bulk(let next) = parts[0],
             case .array(let found) = parts[1],
@@ -117,7 +117,7 @@ struct ScanRecord {
         self.began = nil
     }
 
-    // MARK: words
+    // MARK: commands
 
     private func word(_ number: Int) -> [UInt8] { Array("\(name).\(number)".utf8) }
 

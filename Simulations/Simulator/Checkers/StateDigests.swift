@@ -8,7 +8,7 @@ package struct StateDigests: Sendable {
 
     package init() {}
 
-    /// `node` has this digest with everything through `index` applied.
+    /// Notes that `node` has this digest after applying the log through `index`.
     package mutating func applied(_ node: NodeID, through index: LogIndex, digest: UInt64) throws(Violation) {
         guard let known = digests[index] else {
             digests[index] = (digest, node)

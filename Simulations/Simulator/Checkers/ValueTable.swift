@@ -1,23 +1,22 @@
 import Base
 
-/// The values that the commands of a history must have found, numbered.
+/// Numbers the values that the commands of a history must have read. This prunes the linearizability search.
 ///
-/// A command whose reply was the key's content must have found just that. And where a content that somebody saw can have come from
-/// one append alone, that append must have found the content without its own part: so what is known of long strings goes back, part
-/// by part, to where they began.
+/// A command that returned the key's value must have read exactly that value. If only one append can have produced a value that
+/// was read, that append must have read the value without its own suffix. Repeating this traces a long string back to its origin.
 struct ValueTable {
-    /// Number of each value that some command must have found.
+    /// The number of each value that some command must have read.
     private(set) var numbers: [[UInt8]: Int] = [:]
-    /// By operation: the number of the value that it writes blindly, and of the one that it must find; -1 for none.
+    /// For each operation: the number of the value that it writes blindly, and of the value that it must read; -1 for none.
     private(set) var written: [Int]
     private(set) var needed: [Int]
-    /// How many commands must find each value.
+    /// How many commands must read each value.
     private(set) var demand: [Int] = []
-    /// Whether only one command can bring a value about, so that it never comes back.
+    /// Whether at most one command can produce the value, so that it cannot return once overwritten.
     private(set) var isUnique: [Bool] = []
     private var values: [[UInt8]] = []
 
-    /// - Parameter initial: what the key holds before all commands.
+    /// - Parameter initial: the key's value before all commands.
     init(_ operations: [Operation], initial: KeyValue = .absent) {
         written = [Int](repeating: -1, count: operations.count)
         needed = written
@@ -60,13 +59,13 @@ struct ValueTable {
         }
         let sortedLengths = lengths.sorted()
         var number = 0
-        // Needs that are found on the way are values to look at, too.
+        // The loop also visits the values that it adds.
         while number < values.count {
             let value = values[number]
             var appenders: [Int] = []
             for length in sortedLengths where length <= value.count { appenders += appends[Array(value.suffix(length))] ?? [] }
             let setters = writers[value] ?? []
-            // What looks like a number can come from increments.
+            // Increments can also produce a numeric value.
             let isNumber = Int64(String(decoding: value, as: UTF8.self)) != nil
             let isInitial = initial == .string(value)
             isUnique.append(setters.count + appenders.count + (isInitial ? 1 : 0) <= 1 && !isNumber)

@@ -1,11 +1,12 @@
 import Base
 import Database
 
-/// Who waits for a key is served first come, first served: whoever leaves the line with an element of that key leaves nobody behind who stood before. Who
-/// stands in several lines may: woken by one key it takes from the first that holds something, as in Redis 7.2.
+/// Checks that blocked clients are served in FIFO order: a client must not leave a key's queue with an element while an earlier
+/// client stays. A client that blocks on several keys is exempt. When one key wakes it, it pops from the first non-empty key, as
+/// in Redis 7.2.
 ///
-/// It looks at the lines as the nodes have them, after each turn in which a node applied a single entry: in more than one a node may have
-/// been away and come back, and its clients with it. The clients of a node that is away leave their lines, too, and wait on.
+/// It inspects a node's queues after each turn that applied exactly one entry. Over several entries, a node may be declared
+/// absent and return. The clients of an absent node leave their queues but stay blocked.
 struct WaitingOrder {
     private struct Seen {
         var run: UInt64
@@ -14,14 +15,15 @@ struct WaitingOrder {
     }
 
     private var seen: [Seen?]
-    /// Clients seen to leave a line.
+    /// The number of clients seen leaving a queue.
     private(set) var left = 0
 
     init(machines: Int) { seen = [Seen?](repeating: nil, count: machines) }
 
-    /// Takes the lines of a node's state. Returns the clients that left theirs with somebody before them staying behind: place and client.
+    /// Compares a node's queues with the previous ones. Returns the clients that overtook another, each with the index of its
+    /// key.
     ///
-    /// - Parameter waits: whether a client still waits, though it may stand in no line.
+    /// - Parameter waits: whether a client is still blocked, even if it is in no queue.
     mutating func look(
         _ machine: Int, run: UInt64, appliedIndex: LogIndex, _ lines: [[ClientReference]], _ waits: (ClientReference) -> Bool
     ) -> [(place: Int, client: ClientReference)] {

@@ -1,35 +1,36 @@
 import Base
 
-/// What is known of the elements that some clients put in and others wait for. Each is given to one client, or is still there.
+/// Checks the elements that producers push and consumers block on. Each must be delivered to one client or remain in its key.
 ///
-/// An element counts as given when the whole reply with it has left the node for the client's socket: what becomes of it then is left to the client,
-/// as in Redis. Only where the node's run ends before the cluster knows of it may the element go back, and be given again (docs/internals/blocking.md).
+/// An element counts as delivered once the whole reply has left the node for the client's socket. After that it is the client's
+/// responsibility, as in Redis. It may be put back and redelivered only if the node's incarnation ends before the cluster has
+/// recorded the delivery (docs/internals/blocking.md).
 struct WorkRecord {
-    /// What the elements lie in.
+    /// The type of a key.
     enum Kind: CaseIterable, Sendable { case list, sortedSet, stream }
 
-    /// A key with elements.
+    /// A key that holds elements.
     struct Place: Sendable {
         let kind: Kind
         let key: String
     }
 
-    /// An element that has left a node.
+    /// One delivery of an element.
     struct Giving {
         let link: Int
         let machine: Int
         let run: UInt64
         let at: Instant
-        /// The run has ended since, and it is not certain that the cluster knew of this.
+        /// The incarnation has ended since, and the cluster may not have recorded this delivery.
         var mayReturn = false
     }
 
     private struct Element {
         let kind: Kind
         let sentAt: Instant
-        /// It was certainly put in.
+        /// The push was acknowledged.
         var isAcknowledged = false
-        /// It certainly was not, or was taken out before anybody could see it.
+        /// The push was refused, or the element was popped in the same transaction.
         var isNone = false
         var givings: [Giving] = []
     }
@@ -37,18 +38,18 @@ struct WorkRecord {
     let places: [Place]
     private let name: String
     private var elements: [Element] = []
-    /// Givings on runs that have not ended, by element.
+    /// The elements delivered by incarnations that are still running.
     private var open: [Int] = []
-    /// The first thing that was wrong, until somebody asks.
+    /// The first failed check. The simulator collects it after the turn.
     private(set) var violation: Violation?
 
-    /// Commands that have put something in.
+    /// The number of successful pushes.
     private(set) var puts = 0
-    /// Elements given to clients, and those given again because the node of the first one had died.
+    /// Elements delivered to clients, and those redelivered after a node crash.
     private(set) var given = 0
     private(set) var givenAgain = 0
 
-    /// - Parameter name: begins all names of keys and elements; nobody else's begin so.
+    /// - Parameter name: a unique prefix for all keys and elements.
     init(name: String, places count: Int) {
         self.name = name
         places = (0..<count).map { index in
@@ -57,9 +58,9 @@ struct WorkRecord {
         }
     }
 
-    // MARK: putting in
+    // MARK: pushes
 
-    /// Numbers of new elements that are about to be put in.
+    /// Allocates numbers for elements that are about to be pushed.
     mutating func putting(_ count: Int, _ kind: Kind, at time: Instant) -> [Int] {
         elements += (0..<count).map { _ in Element(kind: kind, sentAt: time) }
         return Array(elements.count - count..<elements.count)
@@ -70,12 +71,12 @@ struct WorkRecord {
         for number in numbers { elements[number].isAcknowledged = true }
     }
 
-    /// They were refused, or taken out by the transaction that put them in.
+    /// Marks elements that were refused, or popped by the transaction that pushed them.
     mutating func without(_ numbers: [Int]) { for number in numbers { elements[number].isNone = true } }
 
     func word(_ number: Int) -> String { "\(name):\(number)" }
 
-    /// The elements in a reply, wherever they stand in it.
+    /// The elements in a reply, at any depth.
     func elements(in reply: Reply) -> [Int] {
         switch reply {
         case .array(let parts): parts.flatMap { elements(in: $0) }
@@ -84,7 +85,7 @@ struct WorkRecord {
         }
     }
 
-    /// The place that a reply names first.
+    /// The index of the first key that a reply names.
     func place(in reply: Reply) -> Int? {
         switch reply {
         case .array(let parts): parts.first.flatMap { place(in: $0) }
@@ -101,7 +102,7 @@ struct WorkRecord {
         return number
     }
 
-    // MARK: giving
+    // MARK: deliveries
 
     /// A reply with an element has left a node.
     mutating func give(_ number: Int, _ giving: Giving) {
@@ -123,9 +124,9 @@ struct WorkRecord {
         open.append(number)
     }
 
-    /// A node's run ends.
+    /// A node's incarnation ends.
     ///
-    /// - Parameter isOpen: whether the cluster may still take back what a connection was given.
+    /// - Parameter isOpen: whether the cluster may still put back what a connection was sent.
     mutating func runEnds(machine: Int, run: UInt64, _ isOpen: (Int) -> Bool) {
         var rest: [Int] = []
         for number in open {
@@ -133,7 +134,7 @@ struct WorkRecord {
                 rest.append(number)
                 continue
             }
-            // What a group's reader was given stays pending for it, and goes to nobody else.
+            // A stream entry stays pending for its consumer and is not redelivered to another.
             if elements[number].kind != .stream {
                 elements[number].givings[elements[number].givings.count - 1].mayReturn = isOpen(last.link)
             }
@@ -143,22 +144,22 @@ struct WorkRecord {
 
     mutating func fail(_ text: String) { if violation == nil { violation = Violation(.exactlyOnce, text) } }
 
-    // MARK: the end
+    // MARK: final checks
 
-    /// What is there in the end.
+    /// The final contents of the keys.
     struct Remains {
-        /// How often each element lies in a list or a sorted set.
+        /// How often each element occurs in a list or sorted set.
         var there: [Int: Int] = [:]
-        /// Elements of streams that were delivered to somebody, and those that are pending.
+        /// The stream elements that were delivered, and those that are pending.
         var delivered: Set<Int> = []
         var pending: Set<Int> = []
-        /// A node is out for good, so that some may never go back.
+        /// A node is permanently down, so some elements may never be put back.
         var isPartial = false
 
         mutating func add(_ numbers: [Int]) { for number in numbers { there[number, default: 0] += 1 } }
 
-        /// Adds a stream, by its entries and what is pending in its only group. Nobody acknowledges: everything through the last entry that is
-        /// pending was delivered.
+        /// Adds a stream, given its entries and the pending entries of its only group. No client sends XACK, so everything up to
+        /// the last pending entry was delivered.
         mutating func add(_ entries: [Reply], pending: [Reply], _ elements: (Reply) -> [Int]) {
             func identifier(_ entry: Reply) -> Reply? { if case .array(let parts) = entry { parts.first } else { nil } }
             let identifiers = Set(pending.compactMap(identifier))
@@ -172,7 +173,7 @@ struct WorkRecord {
         }
     }
 
-    /// Every element that was put in was given to somebody or is there, and not both.
+    /// Checks that every pushed element was either delivered or is still there, but not both.
     func judge(_ remains: Remains) throws(Violation) {
         if let violation { throw violation }
         for (number, element) in elements.enumerated() {

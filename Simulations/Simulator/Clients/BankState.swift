@@ -1,12 +1,12 @@
-/// What a client that moves amounts between accounts is in the middle of.
+/// The transaction in progress of a bank client (`Simulation+Bank`).
 struct BankState {
-    /// What it read of an account behind WATCH.
+    /// What it read from an account after WATCH.
     struct Sight {
         let account: Int
         var replies: [Reply] = []
     }
 
-    /// A transaction that is sent until it is answered, always with the same id.
+    /// A KV.ONCE transaction, which is retried with the same id until it gets a reply.
     struct Once {
         let commands: [String]
         var isSentAgain = false
@@ -14,28 +14,28 @@ struct BankState {
 
     var sight: Sight?
     var once: Once?
-    /// How many such transactions there were.
+    /// The number of KV.ONCE transactions so far.
     var ordinal = 0
 
-    /// Whether it can stop here.
+    /// Whether no transaction is in progress.
     var isIdle: Bool { sight == nil && once == nil }
 
-    /// The server forgets what it watched.
+    /// A WATCH ends with its connection.
     mutating func connectionIsLost() { sight = nil }
 }
 
-/// What a reply to such a client belongs to.
+/// The step that a reply to a bank client belongs to.
 enum BankStep {
-    /// A transfer that nothing depends on.
+    /// An unconditional transfer.
     case moved
-    /// All accounts at one moment.
+    /// An atomic read of all accounts.
     case sum
-    /// WATCH, and what was read behind it.
+    /// WATCH, and the reads after it.
     case watching, seen
-    /// The transaction that depends on it.
+    /// The transaction that depends on those reads.
     case committed
-    /// A transaction that happens once, however often it is sent.
+    /// A KV.ONCE transaction.
     case once
-    /// SCRIPT KILL, whatever it meets.
+    /// SCRIPT KILL, whether or not a script is running.
     case ended
 }

@@ -1,98 +1,98 @@
 import Base
 
-/// A client as applications have them: one connection to one node, a few commands at a time, and when the connection breaks a
-/// new one, to the same node or another.
+/// A simulated application client. It has one connection to one node and sends a few commands at a time. When the connection
+/// breaks, it reconnects to any node.
 final class Client {
-    /// What the next reply on the connection belongs to.
+    /// The command that the next reply belongs to.
     enum Expectation {
-        /// A command of the history.
+        /// An operation in the history, by number.
         case operation(Int)
         /// ECHO, which shows whether replies keep their order.
         case echo([UInt8])
-        /// A command of the connection's set-up that answers OK or a map.
+        /// A connection setup command that returns OK or a map.
         case setup
-        /// Setting a key with a time to live, by its number.
+        /// SET with a TTL, by key number.
         case expirySet(Int)
         case expiryGet(Int, sentAt: Instant)
-        /// PTTL of such a key, and how many elections there had been.
+        /// PTTL of such a key, with the number of elections when it was sent.
         case lifetime(Int, sentAt: Instant, elections: Int)
-        /// A command that nobody models: any answer but one that says that there is no such command.
+        /// A generated command, which has no model. Any reply but "unknown command" is accepted.
         case drawn([[UInt8]])
-        /// EXEC behind so many of them.
+        /// EXEC after this many generated commands.
         case drawnTogether(Int)
-        /// DEBUG RELOAD: the node compares its state with what its log gives.
+        /// DEBUG RELOAD: the node compares its state with the state rebuilt from its disk.
         case selfCheck
-        /// The operator's command: any answer.
+        /// Any reply is accepted.
         case any
-        /// Elements put in, or taken out, by the client that scans; and a page of its scan.
+        /// The scanning client's additions, removals and scan calls.
         case scanAdded([Int])
         case scanRemoved([Int])
         case scanPage(sentAt: Instant)
-        /// MULTI, or a command behind it.
+        /// MULTI, or a command queued after it.
         case queued
-        /// EXEC of a transaction with these commands of the history.
+        /// EXEC of a transaction with these operations of the history.
         case together([Int])
-        /// Elements that are put in, or that come and go within a transaction.
+        /// A push of these elements. With `areNone`, the same transaction pops them again.
         case puts([Int], areNone: Bool)
-        /// A command that waits for elements for so long, or for ever with 0; and the place from which it moves one.
+        /// A blocking command with its timeout (0 for none) and, for a move, the index of its source key.
         case take(milliseconds: Int, sentAt: Instant, source: Int?)
-        /// A step of a client that moves amounts between accounts.
+        /// A step of a bank client (`Simulation+Bank`).
         case bank(BankStep)
         /// EXEC of the transaction that publishes a message.
         case published(Int)
-        /// PING of a client that listens.
+        /// A subscriber's PING.
         case pong([UInt8])
-        /// A command of a client that keeps what it reads.
+        /// A command of a caching client.
         case kept(KeptStep)
-        /// A command of a client that streams.
+        /// A command of a streaming client.
         case streamed(StreamStep)
-        /// A command of the warden or a guest.
+        /// A command of an ACL client (`Simulation+Users`).
         case user(UserStep)
-        /// A command of a juggler.
+        /// A command of a client that combines features (`Simulation+Jugglers`).
         case juggling(JugglingStep)
-        /// Behind QUIT: no reply, but the end of the connection.
+        /// After QUIT, the connection must close without another reply.
         case end
-        /// KV.SNAPSHOT TAKE: an id, or that too many are open.
+        /// KV.SNAPSHOT TAKE, which returns an id or says that too many snapshots are open.
         case snapshot
-        /// A command of a scenario, which shows the answer.
+        /// A scenario's command, whose reply goes to the scenario's output.
         case scripted
-        /// Planted: the reply of a command that should not have been sent.
+        /// The reply to the duplicate command of `PlantedFault.executeTwice`.
         case planted
     }
 
     enum Role {
-        /// Sends commands from the key space and thinks in between.
+        /// Sends commands on the modelled keys (`KeySpace`), with pauses in between.
         case worker
-        /// Sets and reads keys with a time to live.
+        /// Sets and reads keys with a TTL.
         case expiry
         /// Sends commands of all families, whose effects the replicas must agree on.
         case generator
-        /// Scans what it changes.
+        /// Scans a collection while changing it.
         case scanner
-        /// Puts elements in, for which the next ones wait.
+        /// Producers push elements, and consumers block on them.
         case producer
         case consumer
-        /// Moves amounts between accounts in transactions.
+        /// Transfers amounts between accounts in transactions.
         case banker
-        /// Publishes messages, to which the next ones listen.
+        /// Publishers publish messages, and listeners subscribe to them.
         case publisher
         case listener
-        /// Keeps what it has read until it is told of a change.
+        /// Caches what it reads until it gets an invalidation.
         case keeper
-        /// Sends on without waiting for replies.
+        /// Sends without waiting for replies.
         case streamer
-        /// Makes users and shuts them out, as which the next ones log in.
+        /// The warden creates and revokes ACL users, and guests log in as them.
         case warden
         case guest
         /// Uses several features together.
         case juggler
-        /// Hands leadership on when told.
+        /// Requests leadership transfers and membership changes.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.
         case snapshots
-        /// Takes one more when nothing fails any more.
+        /// Takes the final snapshot after all faults have healed.
         case lastSnapshot
-        /// Says what a scenario says.
+        /// Sends the commands of a `ClusterScenario`.
         case scripted
         /// Reads everything from one node at the end.
         case auditor(machine: Int)
@@ -100,52 +100,52 @@ final class Client {
 
     let index: Int
     let role: Role
-    /// What a generator draws from.
+    /// The command source for the `generator` role.
     var generator: CommandGenerator
     var random: RandomGenerator
-    /// How long it waits for replies; nil for as long as it takes.
+    /// The bounds of its reply timeout; nil if it waits forever.
     let patience: ClosedRange<Nanoseconds>?
 
     var link: Link?
-    /// Number of the connection over the whole run; each one gets a new one.
+    /// The number of its current connection, unique in the run.
     var connection = 0
     var isConnecting = false
     var reader = ReplyReader()
     var waiting = RingBuffer<Expectation>()
-    /// A timer that was set for an earlier epoch is void.
+    /// Timers from an earlier epoch are ignored.
     var epoch: UInt64 = 0
-    /// For unique values; those of a run that goes on from an earlier one begin with another prefix.
+    /// The source of unique values. A run that continues an earlier one uses a different prefix.
     var tokens = 0
     var tokenPrefix = ""
-    /// Replies held back to be swapped (planted).
+    /// The reply that `PlantedFault.swapReplies` holds back.
     var heldReply: Reply?
-    /// Batches that were sent and wholly answered since everything healed.
+    /// The number of batches completed since the faults healed.
     var batchesSinceHeal = 0
     /// When the last batch was sent.
     var sentAt = Instant(nanoseconds: 0)
-    /// How often elements had been put in when it sent its last batch, or when everything healed.
+    /// The number of pushes when it sent its last batch, or when the faults healed.
     var putsBefore = 0
-    /// What it knows of its transactions.
+    /// The state of a bank client.
     var bank = BankState()
-    /// What it knows of its counter.
+    /// The state of a streaming client.
     var stream = StreamState()
-    /// The key that it watches, and what it has seen there.
+    /// The key that it watches, and the value that it read.
     var watched: (key: String, value: Reply)?
-    /// Who it is logged in as.
+    /// The login state of a guest.
     var visit = Visit()
-    /// What it listens to, by channel, and when it asked to leave last.
+    /// Its subscriptions by channel, and when it last sent UNSUBSCRIBE.
     var listening: [Int: Int] = [:]
     var leftAt = Instant(nanoseconds: 0)
-    /// The name under which it listens, and goes on after a break; and what it listens to through all its connections.
+    /// For a named subscriber: its name, and the subscriptions that it resumes after reconnecting.
     var listenerName: String?
     var followed: [Int: Int] = [:]
-    /// What it keeps of what it has read.
+    /// Its client-side cache.
     var kept = KeptValues()
     var onlyReads = false
-    /// What a scenario has it say, and what it heard.
+    /// A scenario's unsent commands, and the replies not shown yet.
     var script: [[[UInt8]]] = []
     var heard: [Reply] = []
-    /// Sends nothing more.
+    /// Whether it has stopped sending.
     var isRetired = false
 
     init(index: Int, role: Role, random: RandomGenerator, patience: ClosedRange<Nanoseconds>?) {
@@ -156,7 +156,7 @@ final class Client {
         self.patience = patience
     }
 
-    /// A value that nobody else writes.
+    /// Returns a value that is unique in the run.
     func nextToken() -> String {
         tokens += 1
         return "\(tokenPrefix)\(index).\(tokens)"

@@ -1,5 +1,5 @@
-/// Arguments that are to be something special: values at the border between two forms, identifiers that are met again, commands that would
-/// hardly ever succeed by their syntax alone. `CommandGenerator.fill` says how they are read.
+/// Argument templates for commands that need special values: sizes at the threshold between two encodings, ids that recur, or
+/// arguments that random generation would rarely get right. `CommandGenerator.fill` describes the template syntax.
 extension CommandGenerator {
     static let forms: [String: [String]] = [
         // Strings.
@@ -50,7 +50,7 @@ extension CommandGenerator {
         "hrandfield": ["$k", "$k $i", "$k $n WITHVALUES"],
         "hscan": ["$k 0 COUNT $n"],
         "hpexpire": ["$k $ms NX|XX|GT|LT| $fields", "$k $ms $efields"],
-        // Streams: identifiers that are small, so that they are met again; and those that the log's time gives.
+        // Streams: small ids, so that they recur, and ids generated from the log's time.
         "xadd": [
             "$k 5-* $m,$v+", "$k 5-* $m $v", "$k $id $m $v", "$k NOMKSTREAM MAXLEN ~|= $n 5-* $m $v", "$k MINID $id 5-* $m $v",
             "$k * $m $v", "$k * $b $b",
@@ -74,7 +74,7 @@ extension CommandGenerator {
         "xinfo|stream": ["$k", "$k FULL COUNT $n"],
         "xinfo|groups": ["$k"],
         "xinfo|consumers": ["$k g|g|h"],
-        // Places: sorted sets, too.
+        // Geo commands, which use the sorted set keys.
         "geoadd": ["$k NX|XX|CH| $lon,$lat,$m+", "$k $lon,$lat,$m+"],
         "geodist": ["$k $m $m km|m|ft|"],
         "geosearch": [

@@ -1,15 +1,15 @@
 import Base
 import Database
 
-/// Several commands one behind the other on one key, for values in forms that single commands hardly ever reach.
+/// Command sequences on one key that build encodings which single commands rarely reach.
 extension CommandGenerator {
-    /// A command that is to come, and its words.
+    /// A planned command and its arguments.
     struct Planned {
         let command: Command
         let words: [[UInt8]]
     }
 
-    /// Draws a series. Each begins with a key that is new.
+    /// Draws a sequence. Each starts by deleting its key.
     mutating func drawSeries() -> [Planned] {
         let series: [[String]]
         switch random.index(below: 4) {
@@ -30,7 +30,7 @@ extension CommandGenerator {
         return Planned(command: command, words: words)
     }
 
-    /// As many entries as fit into nodes, or into a node of nodes, and more; some are delivered, some deleted.
+    /// A stream with a length near the capacity of a node, or of a node of nodes. Some entries are delivered and some deleted.
     private mutating func stream() -> [[String]] {
         let key = "stream:\(random.index(below: 3))"
         let count = count(of: .stream, most: random.chance(1, in: 4) ? 150 : 12)
@@ -41,7 +41,7 @@ extension CommandGenerator {
         return series
     }
 
-    /// Fields with deadlines that are far off, up to so many that these leave their small form.
+    /// A hash whose fields have long TTLs, sometimes with too many for the compact encoding.
     private mutating func hashWithDeadlines() -> [[String]] {
         let key = "hash:\(random.index(below: 3))"
         let names = (0..<count(of: .hash, most: random.chance(1, in: 2) ? 200 : 10)).map { "e\($0)" }
@@ -58,7 +58,7 @@ extension CommandGenerator {
         return [["del", key], ["sadd", key, "1", "2", "\(widest)"]]
     }
 
-    /// A list that begins with an element of a size at a border.
+    /// A list whose first element has a size at an encoding threshold.
     private mutating func list() -> [Planned] {
         let key = Array("list:\(random.index(below: 3))".utf8)
         let element = [UInt8](repeating: UInt8(ascii: "b"), count: bytes(of: .list))

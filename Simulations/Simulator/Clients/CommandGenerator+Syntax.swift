@@ -1,9 +1,9 @@
 import Database
 
-/// Arguments by the syntax that stands in a command's definition. What a word must be is told by its kind and its name.
+/// Generates arguments from the syntax in a command's definition, using each argument's kind and name.
 extension CommandGenerator {
     mutating func fill(_ arguments: [ArgumentSyntax], _ family: String, _ words: inout [[UInt8]]) {
-        // The place of a number that counts what is repeated behind it (`numkeys key [key ...]`).
+        // The position of a count for the repeated argument after it (`numkeys key [key ...]`).
         var counter: Int?
         for argument in arguments {
             if argument.isOptional && random.chance(1, in: 2) { continue }
@@ -34,7 +34,7 @@ extension CommandGenerator {
         case .pattern: words.append(Array(random.choice(of: ["*", "*:1", "[a-d]*"]).utf8))
         case .double: words.append(score())
         case .integer: words.append(integer(argument.name))
-        // Long past, or far ahead.
+        // Either long past or far in the future.
         case .unixTime:
             let seconds = random.choice(of: ["1000", "4102444800", "4102444800"])
             words.append(Array((argument.name.hasSuffix("milliseconds") ? seconds + "000" : seconds).utf8))
@@ -52,6 +52,6 @@ extension CommandGenerator {
         }
     }
 
-    /// A number from 1 to one of the limits.
+    /// A number from 1 up to a randomly chosen limit.
     mutating func upTo(_ limits: [Int]) -> [UInt8] { Array(String(1 + random.index(below: random.choice(of: limits))).utf8) }
 }

@@ -2,21 +2,21 @@ import Base
 import Commands
 import Database
 
-/// Draws commands of all families from the command table. What they do is not modelled: replicas are compared after them.
+/// Draws commands of all families from the command table. Their effects have no model; the replicas are compared instead.
 ///
-/// Keys lie in databases of their own, few for each family, so that commands meet. Arguments follow from the syntax in the table
-/// (`CommandGenerator+Syntax`), or from forms where they are to be something special (`CommandGenerator+Forms`).
-/// A command that is new in the table is drawn from the day that it is there.
+/// The keys are in separate databases, with few per family so that commands collide. Arguments come from the syntax in the table
+/// (`CommandGenerator+Syntax`), or from templates where they need special values (`CommandGenerator+Forms`). A new command in the
+/// table is drawn automatically.
 package struct CommandGenerator: Sendable {
-    /// The databases for it. The first one is the one to select.
+    /// The databases for generated commands. Clients select the first one.
     package static let databases = [1, 2]
 
-    /// Commands by family: data families first in weight, what they have in common last.
+    /// The commands by family: data types first, generic and server commands last.
     let families: [[Command]]
     var random: RandomGenerator
-    /// The longest word that is drawn, about.
+    /// The approximate maximum size of an argument.
     package var bytesMax = FormBorders.bytesMax
-    /// What comes next, where a series has begun; the last first.
+    /// The remaining commands of the current sequence, in reverse order.
     private var series: [Planned] = []
 
     package init(random: RandomGenerator, table: CommandTable = .standard) {
@@ -35,9 +35,9 @@ package struct CommandGenerator: Sendable {
         .string, .list, .set, .hash, .sortedSet, .bitmap, .hyperloglog, .geo, .stream, .generic, .coracle, .server,
     ]
 
-    /// Whether a command works on data, in one database, and answers by itself.
+    /// Whether a command is drawn: it must work on the data of one database and reply without help from another client.
     static func isDrawn(_ command: Command) -> Bool {
-        // What CONFIG SET becomes: small forms that end soon.
+        // The replicated form of CONFIG SET. It lowers the limits of the compact encodings.
         if command.fullName == "kv.set-parameter" { return true }
         if command.body == nil || command.flags.contains(.admin) || leftOut.contains(command.fullName) { return false }
         if command.flags.contains(.blocking) && forms[command.fullName] == nil { return false }
@@ -48,18 +48,18 @@ package struct CommandGenerator: Sendable {
     static let leftOut: Set<String> = [
         // Would empty the databases of the other clients.
         "flushall",
-        // Takes bytes that only DUMP gives: `kvfuzz rdb` makes those.
+        // Needs a DUMP payload. `kvfuzz rdb` generates those.
         "restore",
-        // Their client may send nothing else any more.
+        // A subscribed client cannot send other commands.
         "kv.subscribe", "psubscribe", "ssubscribe", "subscribe", "punsubscribe", "sunsubscribe", "unsubscribe",
-        // Belong to several connections: the crowd's clients send them.
+        // These involve several connections. The stateful clients send them.
         "publish", "spublish", "watch", "unwatch",
     ]
 
     /// All commands that are drawn.
     var commands: [Command] { families.flatMap { $0 } }
 
-    /// Draws a command: its words.
+    /// Draws a command with its arguments.
     package mutating func draw() -> [[UInt8]] { words(of: drawCommand()) }
 
     /// Draws a command without its arguments.
@@ -68,9 +68,9 @@ package struct CommandGenerator: Sendable {
         if let next = series.last { return next.command }
         let family = families[random.index(below: families.count)]
         var command = family[random.index(below: family.count)]
-        // Reads change nothing: one in two is drawn again.
+        // Reads change nothing, so half of them are redrawn.
         if command.scope == .read, random.chance(1, in: 2) { command = family[random.index(below: family.count)] }
-        // A database with nothing in it shows little.
+        // Keep FLUSHDB rare: an empty database tests little.
         if command.name == "flushdb", !random.chance(1, in: 8) { command = family[0] }
         return command
     }
@@ -88,10 +88,10 @@ package struct CommandGenerator: Sendable {
         return words
     }
 
-    // MARK: by a form
+    // MARK: templates
 
-    /// Fills one word of a form. `a|b|` is one of several words, or none; `$x` is drawn; `$x,$y` are drawn one behind the other; a `+`
-    /// behind it draws one to three times, a `*` often.
+    /// Expands one word of a template. `a|b|` is one of several words, or none. `$x` is a random value, and `$x,$y` is two values
+    /// in a row. A trailing `+` repeats it one to three times, and a trailing `*` many times.
     private mutating func fill(_ part: Substring, _ family: String, _ words: inout [[UInt8]]) {
         if !part.hasPrefix("$") {
             let choices = part.split(separator: "|", omittingEmptySubsequences: false)
@@ -119,7 +119,7 @@ package struct CommandGenerator: Sendable {
             words.append(Array(String(count).utf8))
             for _ in 0..<count { words.append(key(family)) }
         case "$m": words.append(member())
-        // An element of a size at a border between two forms; of its own, so that it is met again.
+        // An element with a size at an encoding threshold. Its content is fixed, so it recurs.
         case "$b": words.append([UInt8](repeating: UInt8(ascii: "b"), count: bytes(of: type(family))))
         case "$v": words.append(value())
         case "$i": words.append(number())
@@ -131,7 +131,7 @@ package struct CommandGenerator: Sendable {
             let count = 1 + random.index(below: 3)
             words += [Array("FIELDS".utf8), Array(String(count).utf8)]
             for _ in 0..<count { words.append(member()) }
-        // So many fields with names of their own, and the same again with their deadlines.
+        // Many numbered fields. `$efields` names the same fields for setting their TTLs.
         case "$e":
             for index in 0..<count(of: .hash, most: 700) { words += ["e\(index)", "\(index)"].map { Array($0.utf8) } }
         case "$efields":
@@ -147,9 +147,9 @@ package struct CommandGenerator: Sendable {
         }
     }
 
-    // MARK: words
+    // MARK: arguments
 
-    /// Where values change their forms: at the usual limits, and at those that KV.SET-PARAMETER sets here.
+    /// The encoding thresholds, for the default limits and for those that KV.SET-PARAMETER sets here.
     private static let borders = [CollectionLimits(), smallLimits].map { FormBorders($0) }
     private static let smallLimits: CollectionLimits = {
         var limits = CollectionLimits()
@@ -233,7 +233,7 @@ package struct CommandGenerator: Sendable {
     }
 
     private mutating func degrees(_ bound: Int) -> [UInt8] {
-        // Most are near one another.
+        // Most coordinates are close to each other.
         let whole = random.chance(1, in: 4) ? random.index(below: 2 * bound) - bound : 13 + random.index(below: 3)
         return Array("\(whole).\(random.index(below: 10_000))".utf8)
     }

@@ -3,8 +3,8 @@ import Commands
 import Database
 import RESP
 
-/// Runs drawn commands on a state machine alone, each in an entry of its own, and keeps the entries: for tests and the fuzzer, which
-/// need more commands than a simulated cluster has time for.
+/// Runs generated commands on a bare state machine, one per entry, and keeps the entries. Tests and the fuzzer use it because
+/// they need more commands than a simulated cluster has time for.
 package final class DrawnCommands {
     package let machine = StateMachine(seed: 1)
     /// The entries so far.
@@ -21,7 +21,7 @@ package final class DrawnCommands {
         generator = CommandGenerator(random: RandomGenerator(seed: random.next()))
     }
 
-    /// Runs one command more. Returns it, its words, and its reply as bytes.
+    /// Runs one more command. Returns the command, its arguments and its raw reply.
     package func next() -> (command: Command, words: [[UInt8]], reply: [UInt8]) {
         let command = generator.drawCommand()
         let words = generator.words(of: command)
@@ -44,7 +44,7 @@ package final class DrawnCommands {
         return (command, words, output.view.array)
     }
 
-    /// Applies the first piece of a command that another node hands in piece by piece, and that never gets its end.
+    /// Applies the first fragment of a command from another node. The remaining fragments never arrive.
     package func beginInPieces() {
         let (pieces, payload) = (ByteBuffer(), ByteBuffer())
         arguments.replace(with: [Array("SET".utf8), Array("string:0".utf8), [UInt8](repeating: 0, count: 300)])
@@ -59,7 +59,7 @@ package final class DrawnCommands {
         DrawnCommands.apply(payload.view, to: machine, reply: ReplyWriter(ByteBuffer(), version: .two, discards: true))
     }
 
-    /// Another machine with the same entries applied.
+    /// A new state machine with the same entries applied.
     package func replay() -> StateMachine {
         let fresh = StateMachine(seed: 1)
         let nowhere = ReplyWriter(ByteBuffer(), version: .two, discards: true)
@@ -73,7 +73,7 @@ package final class DrawnCommands {
         machine.end()
     }
 
-    /// What is wrong with a reply: nil when it is one reply of either protocol, and nothing behind it.
+    /// Describes what is wrong with a reply; nil if it is exactly one valid RESP2 or RESP3 reply.
     package static func problem(_ reply: [UInt8]) -> String? {
         let reader = ReplyReader()
         reply.withView { reader.append($0) }

@@ -1,6 +1,6 @@
 import Base
 
-/// What is known of the keys with a time to live, and the rules that every read of one must keep.
+/// Tracks the keys with a TTL and checks every read of them.
 struct ExpiryRecord {
     private struct Entry {
         var value: [UInt8]
@@ -10,7 +10,7 @@ struct ExpiryRecord {
         /// When a reader first learnt that the key was gone after it had been set.
         var goneAt: Instant?
         var mayExist = true
-        /// What a reader was last told is left, when, and by which clock.
+        /// The last PTTL reply, when it arrived, and which leader's clock it used.
         var left: (milliseconds: Int64, at: Instant, clock: Int)?
     }
 
@@ -18,10 +18,10 @@ struct ExpiryRecord {
 
     var count: Int { entries.count }
 
-    /// When the last one is over, clocks apart.
+    /// When the last key expires, ignoring clock differences.
     private(set) var lastEnd = Instant(nanoseconds: 0)
 
-    /// In front of the keys' numbers: other ones for each run that goes on from an earlier one.
+    /// The key prefix. A run that continues an earlier one uses a different prefix.
     private let prefix: String
 
     init(prefix: String = "expiring:") { self.prefix = prefix }
@@ -44,9 +44,9 @@ struct ExpiryRecord {
     /// Whether the key's SET was acknowledged before `time`.
     func wasSet(_ number: Int, before time: Instant) -> Bool { entries[number].setAt.map { $0 < time } ?? false }
 
-    /// Checks a reply to PTTL: no more than the key was given, and at no node more than somebody was told before.
+    /// Checks a reply to PTTL: it must not exceed the key's TTL or an earlier reply from any node.
     ///
-    /// - Parameter clock: the same number for all replies that go by one leader's clock; nil where that is not known.
+    /// - Parameter clock: identifies the leader whose clock the reply uses; nil if that is unknown.
     mutating func lifetime(_ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, clock: Int?) throws(Violation) {
         let entry = entries[number]
         guard case .integer(let left) = reply, left != -1, left <= entry.lifetime.rawValue / 1_000_000 else {
@@ -63,7 +63,7 @@ struct ExpiryRecord {
 
     /// Checks a read that was sent at `sentAt` and answered at `time`.
     ///
-    /// - Parameter slack: how much wall clocks may differ; nil when somebody sets them.
+    /// - Parameter slack: how much wall clocks may differ; nil if they jump in this run.
     mutating func read(
         _ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, slack: Nanoseconds?
     ) throws(Violation) {

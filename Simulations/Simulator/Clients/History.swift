@@ -1,6 +1,6 @@
 import Base
 
-/// One command of a client on one key, from its sending to its reply.
+/// One client command on one key, from its invocation to its reply.
 package struct Operation: Sendable {
     /// How it ended.
     package enum Outcome: Hashable, Sendable {
@@ -8,22 +8,22 @@ package struct Operation: Sendable {
         case pending
         /// Executed once, with this reply.
         case reply(Reply)
-        /// An error that promises that nothing was done.
+        /// An error that guarantees that the command was not executed.
         case refused
-        /// The connection broke: executed once or not at all, then or later.
+        /// The connection broke. The command is executed at most once, possibly later.
         case unknown
     }
 
-    /// Number of the connection it went over; connections are numbered over the whole run, across clients.
+    /// The number of its connection, unique across all clients of the run.
     package var connection: Int
     package var key: Int
     package var command: KeyCommand
-    /// Order of the invocation among all invocations and replies of the run.
+    /// The position of the invocation among all invocations and replies of the run.
     package var invoked: UInt64
-    /// Order of the reply, once there is one.
+    /// The position of the reply, once there is one.
     package var returned: UInt64?
     package var outcome = Outcome.pending
-    /// When it was sent and answered, in the simulation's time, for messages.
+    /// When it was sent and answered, in simulated time. Used in error messages.
     package var sentAt = Instant(nanoseconds: 0)
     package var answeredAt: Instant?
 
@@ -51,14 +51,14 @@ extension Operation: CustomStringConvertible {
     }
 }
 
-/// All commands of all clients in the order of their sending, by key.
+/// All clients' operations on the modelled keys, in the order of invocation.
 package struct History: Sendable {
     /// Every operation, in the order of invocation.
     package private(set) var operations: [Operation] = []
     private var events: UInt64 = 0
-    /// The present moment, in the order of invocations and replies.
+    /// The current position in the order of invocations and replies.
     var mark: UInt64 { events }
-    /// Commands that have ended with an answer.
+    /// The number of commands that got a reply.
     package private(set) var answered = 0
 
     package init() {}
@@ -89,7 +89,7 @@ package struct History: Sendable {
     package func operations(on key: Int) -> [Operation] { operations.filter { $0.key == key } }
 }
 
-/// A time of the simulation in seconds, for messages.
+/// Formats a simulated time in seconds.
 func seconds(_ time: Instant) -> String {
     let micros = String(time.nanoseconds / 1000 % 1_000_000)
     return "\(time.nanoseconds / 1_000_000_000)." + String(repeating: "0", count: 6 - micros.count) + micros + " s"

@@ -1,12 +1,12 @@
-/// What a client keeps of the keys that it has read, until its node tells it that they have changed (CLIENT TRACKING).
+/// A client-side cache: the values that a client has read and that were not invalidated since (CLIENT TRACKING).
 struct KeptValues {
-    /// What it has asked to be told of.
+    /// The tracking mode, which decides the keys that it gets invalidations for.
     enum Mode: String, CaseIterable {
         /// Keys that it has read.
         case reads = ""
-        /// Those that it has read behind CLIENT CACHING YES.
+        /// Keys that it has read after CLIENT CACHING YES.
         case optIn = " OPTIN"
-        /// Keys that it has read, but not its own changes: those it knows.
+        /// Keys that it has read, except for its own changes.
         case noLoop = " NOLOOP"
         /// All keys with a prefix.
         case broadcasts = " BCAST PREFIX "
@@ -16,10 +16,10 @@ struct KeptValues {
     var values: [Int: Reply] = [:]
 }
 
-/// What a reply to such a client belongs to: a command on one of the keys, by its number.
+/// The command that a reply to a caching client belongs to. Keys are identified by number.
 enum KeptStep {
     case read(Int)
-    /// INCR, DEL, and PEXPIRE, which ends later.
+    /// INCR, DEL and PEXPIRE.
     case incremented(Int)
     case removed(Int)
     case limited

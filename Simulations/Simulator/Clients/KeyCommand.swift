@@ -1,6 +1,6 @@
 import Base
 
-/// A command of a client on one key, as far as the model knows it.
+/// A single-key command that the model (`KeyValue`) supports.
 package enum KeyCommand: Hashable, Sendable {
     case get
     case set([UInt8])
@@ -48,10 +48,10 @@ package enum KeyCommand: Hashable, Sendable {
     /// All members by their score.
     case ranking
 
-    /// No command of a client: whoever could look saw that the key holds this.
+    /// Not a client command: the simulator observed this value directly.
     case holds(KeyValue)
 
-    /// The command's words, the key among them.
+    /// The command's name and arguments, including the key.
     package func words(key: [UInt8]) -> [[UInt8]] {
         func word(_ text: String) -> [UInt8] { Array(text.utf8) }
         return switch self {
@@ -103,7 +103,7 @@ package enum KeyCommand: Hashable, Sendable {
         }
     }
 
-    /// Whether it changes nothing, whatever the key holds.
+    /// Whether the command is read-only.
     package var isRead: Bool {
         switch self {
         case .get, .exists, .length, .type, .listRange, .listLength, .field, .fieldCount, .fields, .hasMember, .memberCount,
@@ -114,8 +114,8 @@ package enum KeyCommand: Hashable, Sendable {
         }
     }
 
-    /// The reply in the one form that the model gives it, where order says nothing: fields by pairs in the order of their names,
-    /// members in the order of their bytes. A reply that makes no sense stays as it is.
+    /// Sorts an unordered reply as the model does: field-value pairs by field, and set members by their bytes. A malformed reply
+    /// is returned unchanged.
     package func canonical(_ reply: Reply) -> Reply {
         guard case .array(let elements) = reply else { return reply }
         switch self {
@@ -138,7 +138,7 @@ package enum KeyCommand: Hashable, Sendable {
     }
 }
 
-/// A RESP request: an array of bulk strings.
+/// Appends a RESP request, which is an array of bulk strings.
 package func appendRequest(_ words: [[UInt8]], to buffer: ByteBuffer) {
     buffer.append(byte: UInt8(ascii: "*"))
     buffer.append(decimal: Int64(words.count))

@@ -1,14 +1,14 @@
 import Base
 
-/// The keys that the clients work on. Few, so that clients meet.
+/// The modelled keys. There are only a few, so that clients contend for them.
 struct KeySpace {
-    /// What a key is used for, and with it which commands its clients send.
+    /// What a key is used for, which determines the commands that clients send for it.
     enum Use: Equatable {
-        /// Everything that strings can do.
+        /// All modelled string commands.
         case register
-        /// Increments and reads only, so that the end shows every one of them.
+        /// Only increments and reads, so the final value accounts for every increment.
         case counter
-        /// Appends of unique tokens only: the end shows their order.
+        /// Only appends of unique tokens and reads, so the final value shows their order.
         case ledger
         /// Unique tokens pushed and popped at both ends, so that each can be counted.
         case queue
@@ -34,9 +34,10 @@ struct KeySpace {
 
     func name(_ key: Int) -> [UInt8] { names[key] }
 
-    /// Fits the uses of the keys to what they hold when the run begins, and passes over keys whose content the model does not know.
+    /// Adapts each key's use to its value at the start of the run. A key whose value the model cannot represent is replaced by
+    /// another.
     ///
-    /// - Returns: what they hold.
+    /// - Returns: the initial values.
     mutating func fit(_ value: ([UInt8]) -> KeyValue?) -> [KeyValue] {
         uses.indices.map { key in
             while true {
@@ -115,13 +116,13 @@ struct KeySpace {
         }
     }
 
-    /// A command of another type on a collection: an error, or the collection's end.
+    /// A string or generic command on a collection, which may fail with WRONGTYPE or delete the key.
     private func drawStranger(_ random: inout RandomGenerator, _ value: [UInt8]) -> KeyCommand {
         random.choice(of: [.get, .append(value), .increment(1), .type, .exists, .delete, .getAndDelete])
     }
 
     private func drawCollection(_ use: Use, _ random: inout RandomGenerator, _ value: [UInt8]) -> KeyCommand {
-        // Few names, so that commands meet.
+        // Few names, so that commands collide.
         let name = [UInt8(ascii: "a") + UInt8(random.index(below: 4))]
         let choice = random.index(below: 12)
         switch use {

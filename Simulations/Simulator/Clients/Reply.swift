@@ -1,7 +1,7 @@
 import Base
 
-/// A reply as a client reads it. The simulator has a reader of its own, so that an error in the server's writer is not
-/// hidden by the same error here.
+/// A reply as a client sees it. The simulator has its own parser, so that a bug in the server's writer is not hidden by a
+/// matching bug here.
 package indirect enum Reply: Hashable, Sendable, CustomStringConvertible {
     case simple([UInt8])
     case error([UInt8])
@@ -16,7 +16,7 @@ package indirect enum Reply: Hashable, Sendable, CustomStringConvertible {
 
     var isError: Bool { if case .error = self { true } else { false } }
 
-    /// A whole number, in either form.
+    /// The value of an integer reply, or of a bulk string that holds an integer.
     var wholeNumber: Int64? {
         switch self {
         case .integer(let number): number
@@ -44,7 +44,7 @@ package indirect enum Reply: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Bytes for messages: their text, or its two ends when it is long. What can't be printed is a dot.
+/// Formats bytes for a message. Long values show only both ends, and unprintable bytes become dots.
 func abbreviated(_ bytes: [UInt8]) -> String {
     func text(_ part: ArraySlice<UInt8>) -> String {
         String(decoding: part.map { $0 >= 0x20 && $0 < 0x7F ? $0 : UInt8(ascii: ".") }, as: UTF8.self)

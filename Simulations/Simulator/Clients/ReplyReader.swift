@@ -1,7 +1,7 @@
 import Base
 
-/// Reads replies of protocol 2 and 3 from bytes that come in arbitrary pieces. What protocol 3 says more exactly is told as
-/// protocol 2 has it, so that a reply has one form whichever was agreed on.
+/// Parses RESP2 and RESP3 replies from arbitrary chunks of bytes. RESP3 types are mapped to their RESP2 equivalents, so a reply
+/// has the same form in both protocols.
 struct ReplyReader {
     /// What was found at the front of the input.
     enum Outcome: Equatable {
@@ -14,7 +14,7 @@ struct ReplyReader {
 
     private let input = ByteBuffer(capacity: 512)
 
-    /// Adds bytes behind those not yet read.
+    /// Appends bytes to the unread input.
     func append(_ view: ByteView) { input.append(view) }
 
     /// Number of bytes not yet read.
@@ -28,7 +28,7 @@ struct ReplyReader {
         return outcome
     }
 
-    /// A walk over the input that consumes nothing until a reply is whole.
+    /// A read position. The input is consumed only once a reply is complete.
     private struct Cursor {
         let view: ByteView
         var offset = 0
@@ -58,7 +58,7 @@ struct ReplyReader {
                 guard let number = decimal(rest) else { return .malformed("not an integer") }
                 return .reply(.integer(number))
             case UInt8(ascii: "_"): return .reply(.null)
-            // A number with a fraction, or too large: text, as protocol 2 has it.
+            // Doubles and big numbers become bulk strings, as in RESP2.
             case UInt8(ascii: ","), UInt8(ascii: "("): return .reply(.bulk(rest.array))
             case UInt8(ascii: "#"): return .reply(.integer(rest.count == 1 && rest[0] == UInt8(ascii: "t") ? 1 : 0))
             case UInt8(ascii: "$"), UInt8(ascii: "="): return bulk(decimal(rest))

@@ -1,6 +1,6 @@
 import Base
 
-/// What a history is written as. Both have the shape of Jepsen's: an `invoke` for each command, and then `ok`, `fail` or `info`.
+/// The export formats of a history. Both follow Jepsen: an `invoke` event for each command, then `ok`, `fail` or `info`.
 package enum HistoryForm: String, CaseIterable, Sendable {
     /// All commands on the modelled keys, for a checker that is given a model of them.
     case commands
@@ -13,7 +13,7 @@ extension Simulation {
     package func historyJSON(_ form: HistoryForm) -> String {
         switch form {
         case .commands: history.commandsJSON { keys.name($0) }
-        // Who wrote what a run begins with is no part of its history.
+        // Skip an inherited ledger: the appends that built it are not in this history.
         case .listAppend: history.listAppendJSON { keys.uses[$0] == .ledger && initial.values[$0] == .absent }
         }
     }
@@ -44,9 +44,10 @@ extension History {
         }
     }
 
-    /// A JSON array of events. A process has one command open there, and a pipeline several: so each command is a process, and names its connection.
+    /// A JSON array of events. A Jepsen process has one command in flight, but a pipeline has several. So each command is its own
+    /// process and names its connection.
     ///
-    /// - Parameter describe: the fields of an event that say what was done; nil for a command that is left out.
+    /// - Parameter describe: returns the event's fields that describe the command; nil to omit the command.
     private func json(_ describe: (Operation, Reply?, _ isInvocation: Bool) -> String?) -> String {
         var events: [(order: UInt64, fields: String)] = []
         let end = operations.map { $0.answeredAt ?? $0.sentAt }.max() ?? Instant(nanoseconds: 0)
@@ -78,7 +79,7 @@ extension History {
         }
     }
 
-    /// A character for each byte.
+    /// A JSON string with one character per byte.
     private func quoted(_ bytes: [UInt8]) -> String {
         var text = "\""
         for byte in bytes {

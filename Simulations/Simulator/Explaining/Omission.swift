@@ -1,14 +1,14 @@
 import Base
 import Node
 
-/// Something that a run can do without: a failure that stays does not depend on it.
+/// A feature or fault that can be removed from a run while shrinking it. A failure that remains does not depend on it.
 package struct Omission: Sendable {
     package let name: String
     /// Whether a run has it.
     package let isIn: @Sendable (RunOptions) -> Bool
     package let apply: @Sendable (inout RunOptions) -> Void
 
-    /// Kinds of clients and of work, and each kind of fault.
+    /// All kinds of clients, features and faults that can be removed.
     package static let all: [Omission] =
         features
         + FaultKind.allCases.map { kind in

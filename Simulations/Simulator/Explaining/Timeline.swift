@@ -1,31 +1,31 @@
-/// The end of a run for people: a space-time picture, and the last events of each node.
+/// A readable view of the end of a run: a space-time diagram, and the last events of each node.
 ///
-/// It is made of the lines of the trace, as nothing else is left of a run in which a node has stopped the process.
+/// It is built from trace lines, because nothing else is left of a run in which a failed assertion stopped the process.
 package struct Timeline {
     private static let rowsMax = 40
     private static let eventsMax = 6
 
-    /// By node, from 1: what it is now, and its last lines.
+    /// For each node: the symbol for its current state, and its last trace lines.
     private var lanes: [Character] = []
     private var events: [[String]] = []
     private var ofClients: [String] = []
     private var rows: [Row] = []
-    /// That of the cluster which goes on from a cut, while there is one.
+    /// The timeline of the cluster started from a snapshot, while one is running.
     private var inner: [Timeline] = []
-    /// Faults that have struck.
+    /// The number of faults injected.
     package private(set) var faults = 0
 
     private struct Row {
         var time: Substring
         var lanes: [Character]
         var text: String
-        /// The lanes between which something goes.
+        /// The columns that an arrow connects.
         var arrow: (from: Int, to: Int)?
     }
 
     package init() {}
 
-    /// Takes a line of the trace. Those of clusters that go on from a cut are indented.
+    /// Adds a trace line. The lines of clusters started from a snapshot are indented.
     package mutating func add(_ line: String) {
         if line.first == " " {
             if inner.isEmpty { inner = [Timeline()] }
@@ -42,7 +42,7 @@ package struct Timeline {
             if ["fault:", "blocked:", "phase:", "members", "the"].contains(words[2]) { addRow(words[0], lanes, text) }
             return
         }
-        // Who else takes part, as in "votes for node 2".
+        // The other node involved, as in "votes for node 2".
         let other = words.dropFirst(4).firstIndex(of: "node").flatMap { words.dropFirst($0 + 1).first }.flatMap { Int($0) }
         while lanes.count < min(max(node, other ?? 0), 64) {
             lanes.append(" ")
@@ -68,7 +68,7 @@ package struct Timeline {
         if rows.count > Timeline.rowsMax { rows.removeFirst() }
     }
 
-    /// Time goes down, and each node has a column.
+    /// The rendered timeline. Time runs downwards, and each node has a column.
     package var lines: [String] {
         if let inner = inner.first {
             return ["a cluster that goes on from a cut of this run, with faults of its own:"] + inner.lines

@@ -5,9 +5,9 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// A computer with its clock and disk, and the node that runs on it while it is up: what the real driver keeps for a node.
+/// A simulated computer: its clock, its disk, the node that runs on it, and the state that a real driver keeps for that node.
 final class Machine {
-    /// What waits for the node's next turn.
+    /// An input that waits for the node's next turn.
     enum Input {
         case clientOpened(Link)
         case peerDialled(Link, to: NodeID)
@@ -15,18 +15,18 @@ final class Machine {
         case peerAccepted(Link)
         case bytes(Link, side: Int, [UInt8])
         case closed(Link, side: Int)
-        /// The end of a peer connection that the node closed itself; it may be told, or not.
+        /// The close of a peer connection that the node closed itself. A driver may or may not report it.
         case closedByItself(PeerLinkID)
         case diskDone(number: UInt64)
         case diskRefused(number: UInt64, reason: String)
         case diskRead(number: UInt64, [UInt8])
         case writable(Link, side: Int)
-        /// All output has left that the node asked about.
+        /// The output that the node was waiting on has been sent.
         case outputLeft(Link)
         case shutdown
     }
 
-    /// What the checkers saw of the node last.
+    /// The node's state when the checkers last observed it.
     struct Seen {
         var term = Term.zero
         var commitIndex = LogIndex.zero
@@ -49,72 +49,72 @@ final class Machine {
 
     /// The node, while the machine is up.
     var node: Node?
-    /// Counts starts and ends of the node, so that what was meant for an earlier run is not taken for this one.
+    /// Counts the node's starts and stops, so that events for an earlier incarnation are ignored.
     var run: UInt64 = 0
     var inbox: [Input] = []
-    /// When the node is told next what room its disk has.
+    /// When the node gets its next report of free disk space.
     var roomToldAt = Instant(nanoseconds: 0)
     var effects = NodeEffects()
     /// When the next turn is scheduled.
     var turnAt: Instant?
-    /// The node is at work until then.
+    /// The node is busy until then.
     var busyUntil = Instant(nanoseconds: 0)
-    /// The node does not run until then.
+    /// The node is paused until then.
     var pausedUntil = Instant(nanoseconds: 0)
-    /// In a run that is timed, its disk is slow until then.
+    /// In a timed run, its disk is slow until then.
     var slowUntil = Instant(nanoseconds: 0)
-    /// The earliest scheduled look at the node's deadline.
+    /// The earliest scheduled wake-up.
     var wakeAt = Instant.never
-    /// Turns in a row that had no input and whose deadline had passed again at their end.
+    /// Consecutive turns without input.
     var restlessTurns = 0
     var restlessSince = Instant(nanoseconds: 0)
-    /// The connections of this run by number, from 1.
+    /// The connections of this incarnation. Their ids start at 1.
     var connections: [Link] = []
     var peerLinks: [Link] = []
     var seen = Seen()
     var inside = Inside()
-    /// The highest term and commit index that its node had in any run.
+    /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)
     var digestCache: DigestCache?
-    /// It goes down when the node gets there.
+    /// The point at which the node will crash.
     var trap: CrashPoint?
-    /// What it sends to that machine takes so much longer, until then.
+    /// Data sent to that machine has this extra delay until the given time.
     var slowLink: (to: Int, delay: Nanoseconds, until: Instant)?
-    /// All connections of this run, those included that the node has not taken in yet.
+    /// All connections of this incarnation, including those that the node has not accepted yet.
     var openLinks: [Link] = []
 
-    /// Whom a node that joined is started with, itself included; empty for those of the beginning.
+    /// The members that a joining node is started with, including itself. Empty for the initial members.
     var firstMembers: [NodeID] = []
-    /// The nodes whose address its driver has in this run: no others can be dialled.
+    /// The nodes whose address the driver knows in this incarnation. Only these can be dialled.
     var addressed: [NodeID] = []
-    /// Its node was removed from the cluster, knows it and has ended.
+    /// Its node was removed from the cluster and has exited for good.
     var isGone = false
     /// Whether it has the next release.
     var isUpgraded = false
-    /// The last run in which its disk was full.
+    /// The last value of `run` at which its disk was full.
     var lackedRoomIn: UInt64 = 0
 
-    /// So many of its next starts end in another crash.
+    /// The number of upcoming starts that will end in another crash.
     var startsToFail = 0
-    /// After its next crash it is back within milliseconds.
+    /// Whether it restarts within milliseconds after its next crash.
     var startsSoon = false
-    /// Its disk has lost data: the node may refuse to start, and then stays out.
+    /// Its disk is damaged. The node may refuse to start, and then stays down.
     var isSpoiled = false
-    /// It came back with less than it had, and has not been given back yet what was committed by then.
+    /// It restarted with data loss, and has not yet recovered the entries through `forgotThrough`.
     var hasForgotten = false
     var forgotThrough = LogIndex.zero
-    /// Its node is returning, or may be at its next start. A new one that came late is, too, without having lost anything.
+    /// Its node is resyncing and may not vote, or may be after its next start. This also applies to a new node that started late.
     var lacksVote = false
     var hasLostTail = false
-    /// Parts of snapshots went with it.
+    /// A data loss may have taken snapshot parts with it.
     var hasLostFiles = false
     /// Snapshots whose parts the node dropped to free disk space.
     var droppedParts: [SnapshotID] = []
-    /// Its log has had an entry: whoever talks to it knows that the cluster is not new.
+    /// Its log has had an entry, so its peers can tell that the cluster is not new.
     var hasLog = false
-    /// What its disk held at some earlier moment.
+    /// An earlier copy of its disk.
     var copy: [FileName: [UInt8]]?
-    /// The run in which it was made.
+    /// The incarnation in which the copy was made.
     private(set) var copyRun = Incarnation(0)
 
     /// Keeps a copy of the disk, to be put back later.
@@ -122,13 +122,13 @@ final class Machine {
         copy = disk.contents
         copyRun = node?.incarnation ?? copyRun
     }
-    /// One of its state files has lost data, at a time when there were two of them.
+    /// One of its state files was corrupted while it had at least two.
     var hasRottenStateFile = false
-    /// Clients that the node closed because it can't know their replies, as far as that was seen.
+    /// How many of the node's closes for unknown command outcomes the simulator has accounted for.
     var closedForUnknown: UInt64 = 0
-    /// The node refused to start, with a reason.
+    /// The reason why the node refused to start.
     var refusal: StorageError?
-    /// Asked to stop in order.
+    /// It was asked to shut down cleanly.
     var isStopping = false
 
     init(index: Int, identity: NodeIdentity, disk: SimulatedDisk, clock: SimulatedClock, random: RandomGenerator) {
@@ -144,7 +144,7 @@ final class Machine {
 }
 
 extension Machine.Input {
-    /// The connection that it is about, by its number; 0 for the disk and all else.
+    /// The number of the connection that the input belongs to; 0 for the disk and everything else.
     func source(on machine: Machine) -> Int {
         switch self {
         case .clientOpened(let link), .peerDialled(let link, _), .peerAccepted(let link), .bytes(let link, _, _),

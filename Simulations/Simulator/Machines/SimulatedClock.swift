@@ -1,21 +1,20 @@
 import Base
 
-/// The two clocks of a machine, as functions of the simulation's time: a monotonic one that runs a little too fast or too
-/// slow, and a wall clock that somebody may set.
+/// A machine's two clocks, as functions of simulated time: a monotonic clock that drifts, and a wall clock that may jump.
 package struct SimulatedClock: Sendable {
-    /// Microseconds that the wall clock shows at the simulation's time 0, before anybody sets it: 2026-01-01.
+    /// The wall clock at simulated time 0, without any offset, in microseconds: 2026-01-01.
     package static let epoch: Int64 = 1_767_225_600_000_000
 
-    /// How much too fast, in parts per million; negative is too slow.
+    /// The drift in parts per million. A negative value means slow.
     private var drift: Int64
-    /// The simulation's time and the machine's at which the present drift began.
+    /// The simulated time and the machine's time at which the current drift began.
     private var base: Instant
     private var origin: UInt64
     /// What the wall clock shows at the simulation's time 0.
     private let epoch: Int64
     /// How much the wall clock is ahead, in microseconds.
     package var wallOffset: Int64 = 0
-    /// Whether somebody has set it wrong.
+    /// Whether a fault has made the wall clock jump.
     var wasSet = false
 
     /// A clock that shows `origin` nanoseconds at the simulation's time `base`.
@@ -29,7 +28,7 @@ package struct SimulatedClock: Sendable {
         self.drift = drift
     }
 
-    /// What the clocks show at the simulation's `time`, not before the drift began.
+    /// The clock readings at the simulated `time`, which must not precede the start of the current drift.
     package func now(at time: Instant) -> Now {
         let wall = epoch + wallOffset + Int64(time.nanoseconds / 1000)
         return Now(instant: local(at: time), wall: WallTime(microseconds: wall))
@@ -42,7 +41,7 @@ package struct SimulatedClock: Sendable {
         return Instant(nanoseconds: origin + local)
     }
 
-    /// The first of the simulation's times at which the monotonic clock shows `local` or later; `base` when that is past.
+    /// The earliest simulated time at which the monotonic clock shows at least `local`; `base` if that has passed.
     package func time(of local: Instant) -> Instant {
         if local == .never { return .never }
         if local.nanoseconds <= origin { return base }
@@ -54,7 +53,7 @@ package struct SimulatedClock: Sendable {
         return time
     }
 
-    /// Goes on from the simulation's `time` with another drift.
+    /// Changes the drift from the simulated `time` on.
     package mutating func setDrift(_ partsPerMillion: Int64, at time: Instant) {
         check(partsPerMillion > -500_000 && partsPerMillion < 500_000, "a clock drifts by less than half")
         origin = local(at: time).nanoseconds

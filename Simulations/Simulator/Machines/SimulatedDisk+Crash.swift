@@ -4,17 +4,17 @@ import Storage
 extension SimulatedDisk {
     /// What may happen to the write in flight when the machine goes down.
     package enum CrashMode: Sendable {
-        /// Lost, whole, or torn, as the seed draws.
+        /// Lost, complete or torn, at random.
         case any
-        /// Lost entirely: what shows soonest that somebody spoke before the disk did.
+        /// Lost entirely. This finds an acknowledgement before fsync soonest.
         case lost
-        /// Torn within its blocks.
+        /// Torn between sectors.
         case sectors
     }
 
-    /// The machine goes down: nothing that completed is lost. Of the ordered operations only the first has begun; of a write
-    /// any part of its blocks may have reached the disk, other operations are done or not. Files that were being created are
-    /// there, or not, or still under their temporary name with any part of their size.
+    /// Applies a crash. Completed operations survive. Of the ordered operations only the first has started: a write may have
+    /// reached the disk in any subset of its blocks, and other operations are atomic. A file that was being created exists, does
+    /// not exist, or is partly allocated under its temporary name.
     package func crash(_ mode: CrashMode) throws(Violation) {
         if let first = ordered.first { try tear(first, mode: mode) }
         for pending in beside {
@@ -31,8 +31,8 @@ extension SimulatedDisk {
         forgetPending()
     }
 
-    /// The process ends between a write and its sync. The next one reads the bytes, and no later sync saves them, as after one that has failed.
-    /// To be called before `crash`.
+    /// The process dies between a write and its fsync. The next process can read the bytes, but no later fsync makes them
+    /// durable, as after a failed fsync. Call this before `crash`.
     func leaveWriteInCache() {
         guard case .write(let name, let offset, let block) = ordered.first?.operation.action, let file = files[name] else {
             return
@@ -45,7 +45,7 @@ extension SimulatedDisk {
         ordered.removeAll()
     }
 
-    /// The power goes, and the page cache with it. To be called before `crash`.
+    /// A power loss discards the page cache. Call this before `crash`.
     func dropCache() {
         while let (file, offset, durable) = unsynced.popLast() {
             durable.withView { file.write($0, from: 0, count: $0.count, at: offset) }
@@ -67,7 +67,7 @@ extension SimulatedDisk {
         }
     }
 
-    /// Loses the last writes although they had been reported as durable: a disk that lies, planted to see who finds it.
+    /// Loses the last writes although they were reported as durable (`PlantedFault.forgetWrites`).
     package func forgetWrites(_ count: Int) {
         for write in completedWrites.suffix(count) {
             let zeros = DiskBlock(capacity: write.count)
@@ -76,27 +76,28 @@ extension SimulatedDisk {
         }
     }
 
-    /// Everything but one file is gone.
+    /// Deletes all files but one.
     func empty(but name: FileName) {
         files = files.filter { $0.key == name }
         lost = []
         completedWrites.removeAll()
     }
 
-    /// All files as they are, but for those that it has lost.
+    /// The contents of all files, except those in `lost`.
     var contents: [FileName: [UInt8]] { files.filter { !lost.contains($0.key) }.mapValues(\.bytes) }
 
-    /// Puts back what `contents` gave.
+    /// Restores a copy made with `contents`.
     func restore(_ contents: [FileName: [UInt8]]) {
         files = contents.mapValues { SimulatedFile(bytes: $0) }
         lost = []
         completedWrites.removeAll()
     }
 
-    /// Damages the last frames of the log, `count` at most, though they had been reported as durable: the first of them is gone or has a
-    /// bit turned over, the others are gone.
+    /// Damages up to `count` frames at the end of the log, although they were reported as durable. The first is zeroed or has a
+    /// bit flipped, and the others are zeroed.
     func loseTail(_ count: Int) {
-        // The first block of a segment is its header, and no frame: damage behind it is found.
+        // A segment's first block is its header, not a frame. Damage only what follows it, because recovery would detect anything
+        // earlier.
         let header = completedWrites.lastIndex { $0.offset == 0 } ?? -1
         let lost = completedWrites[max(header + 1, completedWrites.count - count)...]
         for (position, write) in lost.enumerated() {
@@ -108,8 +109,8 @@ extension SimulatedDisk {
         }
     }
 
-    /// Turns one bit over in something that was completely written, and that at least `newer` completed writes came after (the
-    /// last frame of a log can't be told from a torn one). Says where, or nil when there is nothing to spoil.
+    /// Flips one bit in a completed write that has at least `newer` completed writes after it. (Damage to the last frame of a log
+    /// looks like a torn write.) Returns the location, or nil if there is no such write.
     package func rot(sparing newer: Int) -> String? {
         let candidates = completedWrites.count - newer
         if candidates <= 0 { return nil }
@@ -125,7 +126,7 @@ extension SimulatedDisk {
 }
 
 extension SimulatedDisk: RecoverySource {
-    /// The names in an order drawn from the seed: nobody may rely on one.
+    /// The file names in random order, because the node must not rely on any order.
     package func list() throws(StorageError) -> [FileName] {
         var names = files.keys.sorted { $0.text.utf8.lexicographicallyPrecedes($1.text.utf8) }
         random.permute(&names)

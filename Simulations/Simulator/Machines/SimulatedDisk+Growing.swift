@@ -3,7 +3,7 @@ import Storage
 
 /// Files that grow under a temporary name until they are published.
 extension SimulatedDisk {
-    /// Whether a step on a growing file is refused: there is no room, or an earlier step was refused and there is no file any more.
+    /// Whether an operation on a growing file fails: the disk is full, or an earlier failure has removed the file.
     func isRefused(_ pending: Pending) throws(Violation) -> Bool {
         switch pending.operation.action {
         case .extend(let name, let offset, let block):
@@ -43,8 +43,8 @@ extension SimulatedDisk {
         }
     }
 
-    /// What a power loss leaves of them. The first step in hand is done or not; content that was never synced is any part of what
-    /// was written, but it has no name that anybody believes.
+    /// Applies a power loss to growing files. The first pending operation may or may not have happened. Any subset of the
+    /// unsynced content survives, but only under a temporary name, which the node does not trust.
     func crashGrowing(_ mode: CrashMode) throws(Violation) {
         if let first = growing.first, mode != .lost, random.chance(1, in: 2), try !isRefused(first) { try carryOutGrowing(first) }
         let names = files.keys.filter { StateFileFormat.isUnfinished($0) }
@@ -58,13 +58,13 @@ extension SimulatedDisk {
         }
     }
 
-    /// The state files that are whole, oldest first.
+    /// The published state files, oldest first.
     package var stateFiles: [FileName] {
         files.keys.filter { StateFileFormat.stateFile($0) != nil }
             .sorted { $0.text.utf8.lexicographicallyPrecedes($1.text.utf8) }
     }
 
-    /// Loses the ends of state files that have their names, as if they had never been synced: planted.
+    /// Truncates published state files as if they had never been synced (`PlantedFault.unsyncedStateFiles`).
     package func tearStateFiles() {
         for name in stateFiles where random.chance(1, in: 2) {
             guard let file = files[name] else { continue }
@@ -72,7 +72,7 @@ extension SimulatedDisk {
         }
     }
 
-    /// Turns one bit over in a state file that is whole. Says where, or nil when there is none.
+    /// Flips one bit in a published state file. Returns the location, or nil if there is no such file.
     package func rotStateFile() -> String? {
         let names = stateFiles
         if names.isEmpty { return nil }

@@ -1,23 +1,24 @@
 import Base
 import Storage
 
-/// The disk of one machine: carries out disk operations strictly in order (creating files beside them), each after a time
-/// drawn from the seed, and survives the machine's crashes with exactly what a real one would: all that completed, and of
-/// what was in flight nothing, everything, or any part of its blocks.
+/// One machine's disk. It executes operations strictly in order, each with a random latency; file creations and reads run
+/// concurrently with them. After a crash it keeps what a real disk would: all completed writes, and any subset of the blocks in
+/// flight.
 ///
-/// It checks its contract at the door: whole aligned blocks of files that exist, buffers left alone while they are written.
+/// It also checks the disk contract: operations cover whole, aligned blocks of existing files, and a buffer is not modified while
+/// it is being written.
 package final class SimulatedDisk {
-    /// How fast the disk is. Bounds of one operation's time.
+    /// The disk's latency bounds for each kind of operation.
     package struct Speed: Sendable {
         package var write: ClosedRange<Nanoseconds>
         package var create: ClosedRange<Nanoseconds>
         package var read: ClosedRange<Nanoseconds>
-        /// One operation in so many takes `stallFactor` times as long; 0 for never.
+        /// One operation in this many takes `stallFactor` times as long; 0 for none.
         package var stallsOneIn: UInt64 = 0
         package var stallFactor: UInt64 = 30
-        /// One read in so many takes up to 400 ms, and all else overtakes it; 0 for none.
+        /// One read in this many is delayed by up to 400 ms, while other operations overtake it; 0 for none.
         var lateReadsOneIn: UInt64 = 0
-        /// One read in so many of a running node fails; 0 for none.
+        /// One read in this many fails while the node is running; 0 for none.
         var failedReadsOneIn: UInt64 = 0
 
         package init(
@@ -31,22 +32,22 @@ package final class SimulatedDisk {
 
     /// Bytes in a block, the unit of writes.
     package static let blockBytes = 4096
-    /// Bytes that are written whole or not at all.
+    /// The size of an atomic write.
     static let sectorBytes = 512
 
-    /// What a node is told where an operation fails.
+    /// The error texts that a node gets for failed operations.
     static let lackOfRoom = "the disk is full"
     static let readError = "the disk can't read it"
 
-    /// An operation on its way.
+    /// An operation in flight.
     struct Pending {
         var operation: DiskOperation
         var doneAt: Instant
-        /// Of the bytes to be written, when the operation came.
+        /// The checksum of the data to be written, taken at submission.
         var digest: UInt64 = 0
     }
 
-    /// What a completed operation hands to the node.
+    /// The result of a completed operation.
     package enum Completion {
         case done(number: UInt64)
         case refused(number: UInt64)
@@ -54,46 +55,46 @@ package final class SimulatedDisk {
         case read(number: UInt64, bytes: [UInt8])
     }
 
-    /// What became of an operation at the door.
+    /// The immediate result of submitting an operation.
     package enum Submission: Equatable {
-        /// It completes at this time; the caller asks for it then, by its number.
+        /// It completes at this time. The caller must then call `complete`.
         case completes(at: Instant)
-        /// There is no room: the operation is refused.
+        /// The disk is full, and the operation is refused.
         case full
     }
 
     package var speed: Speed
-    /// Multiplies every time: a disk that is slow for a while.
+    /// A factor on every latency, for a temporarily slow disk.
     package var slowness: UInt64 = 1
-    /// Added to every time: a disk that stalls.
+    /// An addition to every latency, for a stalled disk.
     var stall = Nanoseconds(0)
-    /// Reads along with what becomes durable.
+    /// Observes every write that becomes durable.
     var promises: DiskPromises?
-    /// Bytes that fit; what goes beyond is refused.
+    /// The disk's size in bytes. Operations that would exceed it are refused.
     package var capacity = Int.max
-    /// One file in so many is not what was written when it gets its name; 0 for none.
+    /// One file in this many is corrupted when it is published; 0 for none.
     package var losesFilesOneIn: UInt64 = 0
-    /// The files of which that is so, as long as there are any.
+    /// The existing files that were corrupted in this way.
     var lost: Set<FileName> = []
-    /// The first segment of which this run of the node could not read something.
+    /// The first log segment in which a read of this incarnation failed.
     private var unreadable: SimulatedFile?
-    /// Who hears of every durable byte.
+    /// A hash of everything that becomes durable.
     package var trace = TraceHash(seed: 0)
 
     var files: [FileName: SimulatedFile] = [:]
     var random: RandomGenerator
     /// Ordered operations, the oldest first; only the first has begun.
     var ordered: [Pending] = []
-    /// Creations and reads, each on its own.
+    /// File creations and reads, which run independently.
     var beside: [Pending] = []
-    /// Steps on growing files, the oldest first; only the first has begun.
+    /// Operations on growing files, the oldest first; only the first has begun.
     var growing: [Pending] = []
     private var growingUntil = Instant(nanoseconds: 0)
     /// When the last ordered operation will be done.
     private var orderedUntil = Instant(nanoseconds: 0)
     /// The last writes that completed, the newest last (see `rot`).
     var completedWrites: [(file: SimulatedFile, offset: Int, count: Int)] = []
-    /// Blocks whose content is in the page cache alone, and what the disk has there; the newest last.
+    /// Blocks whose new content is only in the page cache, with their content on disk; the newest last.
     var unsynced: [(file: SimulatedFile, offset: Int, durable: [UInt8])] = []
 
     package init(speed: Speed, random: RandomGenerator) {
@@ -104,7 +105,7 @@ package final class SimulatedDisk {
     /// Puts a file there, as the operator does before the node's first start.
     package func install(_ name: FileName, bytes: [UInt8]) { files[name] = SimulatedFile(bytes: bytes) }
 
-    /// Whether operations are on their way.
+    /// Whether any operation is in flight.
     package var isBusy: Bool { !ordered.isEmpty || !beside.isEmpty || !growing.isEmpty }
 
     /// Bytes of all files.
@@ -112,7 +113,7 @@ package final class SimulatedDisk {
 
     // MARK: Operations
 
-    /// Takes an operation.
+    /// Starts or queues an operation.
     package func submit(_ operation: DiskOperation, at now: Instant) throws(Violation) -> Submission {
         switch operation.action {
         case .create(let name, let byteCount):
@@ -172,7 +173,7 @@ package final class SimulatedDisk {
         return Nanoseconds(max(time + stall.rawValue, 1))
     }
 
-    /// The disk is as fast as usual from now on, also for what it has begun. Returns what completes sooner for it.
+    /// Restores the disk's normal speed, also for operations in flight. Returns their new completion times.
     package func recover(at now: Instant) -> [(number: UInt64, completesAt: Instant)] {
         slowness = 1
         stall = Nanoseconds(0)
@@ -198,14 +199,14 @@ package final class SimulatedDisk {
         return sooner
     }
 
-    /// Whether an operation is on its way and its time has come.
+    /// Whether the operation is in flight and due to complete.
     package func isDue(number: UInt64, at now: Instant) -> Bool {
         if let first = ordered.first, first.operation.number == number { return first.doneAt <= now }
         if let first = growing.first, first.operation.number == number { return first.doneAt <= now }
         return beside.contains { $0.operation.number == number && $0.doneAt <= now }
     }
 
-    /// Makes operation `number`, whose time has come, durable.
+    /// Completes operation `number`, which must be due.
     package func complete(number: UInt64) throws(Violation) -> Completion {
         if let first = ordered.first, first.operation.number == number {
             ordered.removeFirst()
@@ -235,7 +236,7 @@ package final class SimulatedDisk {
         return .done(number: number)
     }
 
-    /// Carries out a whole operation.
+    /// Executes a whole operation.
     func carryOut(_ pending: Pending) throws(Violation) {
         trace.add(pending.operation.number)
         switch pending.operation.action {
@@ -265,7 +266,7 @@ package final class SimulatedDisk {
     }
 
     private func remember(_ write: (file: SimulatedFile, offset: Int, count: Int)) {
-        // Recovery does the last write of a log again: that does not make it older.
+        // Recovery rewrites the log's last write. Count it only once, so that it does not look older to `rot`.
         if let place = completedWrites.indices.first(where: {
             completedWrites[$0].offset == write.offset && completedWrites[$0].file === write.file
         }) {
@@ -275,7 +276,7 @@ package final class SimulatedDisk {
         if completedWrites.count > 256 { completedWrites.removeFirst(128) }
     }
 
-    /// Forgets what was on its way, after a crash took its toll of it.
+    /// Discards the operations in flight after a crash has been applied to them.
     func forgetPending() {
         unreadable = nil
         ordered.removeAll()

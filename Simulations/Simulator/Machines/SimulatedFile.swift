@@ -1,6 +1,6 @@
 import Base
 
-/// The bytes of one file on a simulated disk: what would be there after a power loss, but for `SimulatedDisk.unsynced`.
+/// The contents of one file on a simulated disk. They survive a power loss, except for `SimulatedDisk.unsynced`.
 final class SimulatedFile {
     private(set) var bytes: [UInt8]
 
@@ -10,7 +10,7 @@ final class SimulatedFile {
     /// A file with this content.
     init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Puts `count` bytes of `view`, from `from` on, at the same distance from `offset`.
+    /// Copies `count` bytes of `view`, starting at `from`, to the file position `offset + from`.
     func write(_ view: ByteView, from: Int, count: Int, at offset: Int) {
         check(offset >= 0 && offset + from + count <= bytes.count, "a write does not make a file grow")
         let source = view.slice(from, count)
@@ -28,12 +28,12 @@ final class SimulatedFile {
         bytes.removeLast(bytes.count - count)
     }
 
-    /// Forgets `count` bytes from `offset` on.
+    /// Zeroes `count` bytes starting at `offset`.
     func zero(_ offset: Int, _ count: Int) {
         for position in offset..<offset + count { bytes[position] = 0 }
     }
 
-    /// Turns one bit over, as a disk that loses data silently does.
+    /// Flips one bit, to simulate silent corruption.
     func flip(bit: Int) {
         check(bit >= 0 && bit < bytes.count * 8, "a bit of this file")
         bytes[bit / 8] ^= 1 << UInt8(bit % 8)

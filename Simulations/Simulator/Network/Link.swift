@@ -1,13 +1,13 @@
 import Base
 import Node
 
-/// A connection between two nodes, or between a client and a node: two pipes and who stands at their ends.
+/// A connection between two nodes, or between a client and a node: two pipes and their endpoints.
 final class Link {
-    /// Who stands at an end.
+    /// An endpoint.
     enum End {
-        /// A client connection of a machine's node in its `run`.
+        /// A node's end of a client connection. `run` identifies the incarnation.
         case server(machine: Int, run: UInt64, id: ConnectionID)
-        /// A peer connection of a machine's node in its `run`.
+        /// A node's end of a peer connection. `run` identifies the incarnation.
         case peer(machine: Int, run: UInt64, id: PeerLinkID)
         /// A client.
         case client(Int)
@@ -27,7 +27,7 @@ final class Link {
         }
     }
 
-    /// Number in the whole run, from 0.
+    /// Its number in the run, from 0.
     let number: Int
     /// Side 0 opened the connection, side 1 accepted it.
     var ends: [End]
@@ -37,34 +37,34 @@ final class Link {
     var pipes = [Pipe(), Pipe()]
     /// The usual delay of a chunk.
     var delay: Nanoseconds
-    /// Bytes in flight above which a pipe takes no more.
+    /// The maximum number of bytes in flight in each pipe.
     var capacity: Int
-    /// The client has asked the node to close this connection behind its replies.
+    /// The client has sent QUIT.
     var hasQuit = false
-    /// The users that it has tried to log in as (`Simulation+Users`).
+    /// The ACL users that the client has tried to log in as (`Simulation+Users`).
     var passes: [Int] = []
-    /// It has reached data. Before that a node in trouble may answer AUTH by the users that it knows (docs/internals/access.md), and one that has
-    /// none yet closes the connection.
+    /// Whether the connection has accessed data. Until then, a node in trouble may answer AUTH from its local users
+    /// (docs/internals/access.md), and a node without users closes the connection.
     var isAccepted = false
-    /// The node wants to know when its output has left up to this place.
+    /// The node wants to be notified when its output has been sent up to this offset.
     var awaitedPlace: Int?
-    /// The node wants this connection closed when its output has left.
+    /// The node wants this connection closed once its output has been sent.
     var closesAfterOutput = false
 
     enum Use { case any, waits, listens }
-    /// What the client is there for.
+    /// Whether the client blocks on elements, subscribes, or does neither.
     var use = Use.any
 
-    // What left the node for a client that waits for elements (`Simulation+Work`).
+    // Parses what the node has sent to a blocking consumer (`Simulation+Work`).
     let departed = ReplyReader()
-    /// What the next reply that leaves belongs to.
+    /// The commands whose replies the node has not sent yet.
     var asked = RingBuffer<Client.Expectation>()
-    /// When the last reply left, and the place that it had an element of.
+    /// When the last reply was sent, and the index of the key whose element it held.
     var repliedAt: Instant?
     var served: Int?
-    /// Places whose lines the client has left before somebody who had waited longer, since its last reply.
+    /// The keys whose queue the client has left ahead of an earlier client since its last reply.
     var overtook: [Int] = []
-    /// One of them from which it has got an element.
+    /// One of those keys from which it got an element.
     var suspected: Int?
 
     init(number: Int, ends: [End], delay: Nanoseconds, capacity: Int) {
@@ -76,6 +76,6 @@ final class Link {
         self.capacity = capacity
     }
 
-    /// Nobody is left at either end.
+    /// Whether both ends are closed.
     var isOver: Bool { ends[0].isGone && ends[1].isGone }
 }

@@ -1,7 +1,7 @@
 import Base
 
-/// One direction of a connection: a FIFO stream of bytes. What was sent arrives, in order, after its delay; or from some byte on
-/// it does not arrive at all, and then the connection is over.
+/// One direction of a connection: a FIFO byte stream. Data arrives in order after its delay, or is lost from some byte on, which
+/// ends the connection.
 struct Pipe {
     /// Bytes that were sent together.
     private struct Chunk {
@@ -11,17 +11,17 @@ struct Pipe {
 
     private var chunks: [Chunk] = []
     private var first = 0
-    /// Bytes that were sent and that the receiver has not taken.
+    /// The number of bytes sent that the receiver has not read.
     private(set) var inFlight = 0
     /// Nothing was ever sent.
     private(set) var isUnused = true
-    /// Nothing arrives before what was sent before it.
+    /// The latest arrival time so far. Later data never arrives earlier.
     private var lastDue = Instant(nanoseconds: 0)
-    /// After the last chunk the receiver learns that the connection is over.
+    /// When the receiver sees the close, after the last chunk.
     private(set) var endsAt: Instant?
     /// An event for the next arrival is in the queue.
     var isScheduled = false
-    /// The receiver does not read for now.
+    /// The receiver has paused reading.
     var isHeld = false
 
     /// Sends bytes.
@@ -34,7 +34,7 @@ struct Pipe {
         chunks.append(Chunk(bytes: bytes, due: lastDue))
     }
 
-    /// Ends the stream behind what was sent.
+    /// Closes the stream after the data already sent.
     mutating func end(due: Instant) {
         if endsAt != nil { return }
         lastDue = max(lastDue, due)
@@ -57,13 +57,13 @@ struct Pipe {
         return bytes
     }
 
-    /// The receiver has taken `count` bytes out of its buffer.
+    /// The receiver has read `count` bytes from its buffer.
     mutating func received(_ count: Int) {
         check(count <= inFlight, "only what was sent is received")
         inFlight -= count
     }
 
-    /// Loses everything behind the first `count` bytes that have not arrived.
+    /// Drops all undelivered data except the first `count` bytes.
     mutating func cut(after count: Int) {
         var left = count
         var index = first
@@ -86,7 +86,7 @@ struct Pipe {
     /// Bytes that have not arrived.
     var undelivered: Int { chunks[first...].reduce(0) { $0 + $1.bytes.count } }
 
-    /// The network holds everything back until now: what waits arrives from `time` on.
+    /// Delays all pending data and the close until at least `time`.
     mutating func delay(until time: Instant) {
         for index in first..<max(first, chunks.count) where chunks[index].due < time { chunks[index].due = time }
         lastDue = max(lastDue, time)

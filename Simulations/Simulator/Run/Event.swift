@@ -1,49 +1,49 @@
 import Base
 
-/// What can happen in a run, by the numbers of those whom it happens to.
+/// The events of a run. Machines, links and clients are identified by index, and `run` is a machine's `Machine.run`.
 enum Event: Sendable {
-    /// A node takes its turn.
+    /// A node runs one iteration of its event loop.
     case turn(machine: Int)
-    /// A node's deadline may have come.
+    /// A node's timer may have expired.
     case wake(machine: Int, run: UInt64)
-    /// A disk operation is done.
+    /// A disk operation completes.
     case disk(machine: Int, run: UInt64, number: UInt64)
-    /// The next chunk (or the end) of what `side` sent arrives.
+    /// The next chunk that `side` sent arrives, or the end of its stream.
     case arrive(link: Int, side: Int)
-    /// An attempt to reach a peer ends.
+    /// An attempt to connect to a peer completes.
     case dialled(from: Int, run: UInt64, to: Int)
-    /// The end of a connection is noticed at a side although nothing arrived.
+    /// One side detects by timeout that its connection is broken.
     case broken(link: Int, side: Int)
     /// A connection breaks.
     case reset(link: Int)
     /// A client's timer.
     case client(Int, epoch: UInt64)
-    /// A client's attempt to reach a node ends.
+    /// A client's attempt to connect to a node completes.
     case clientDialled(Int, epoch: UInt64, machine: Int)
     case restart(machine: Int, run: UInt64)
     /// The next fault is due.
     case fault
-    /// A fault that has waited for its moment strikes.
+    /// A fault strikes that was triggered by a log line or a fork.
     case ambush
-    /// Looks whether a bare majority has its leader.
+    /// Checks whether a bare quorum has elected a leader (`Calm`).
     case calm
-    /// A stranded leader goes into exile.
+    /// An isolated leader crashes and stays down for a long time (`FaultKind.exileLeader`).
     case banish
-    /// A partition ends, if it is still this one.
+    /// A partition heals, unless a newer one has replaced it.
     case heal(partition: UInt64)
-    /// A disk or the network is as fast as usual again.
+    /// A disk returns to its normal speed.
     case diskRecovers(machine: Int)
-    /// It is this disk's turn to be the slow one.
+    /// This disk becomes the slow one in a timed run.
     case diskSlows(machine: Int)
-    /// A full disk has room again.
+    /// A full disk has free space again.
     case diskHasRoom(machine: Int)
     case networkRecovers
-    /// A client reads again.
+    /// A slow client resumes reading.
     case readerRecovers(link: Int)
-    /// A machine fails on its own in the course of a fault that was begun earlier.
+    /// A machine fails, as scheduled by an earlier fault.
     case strike(machine: Int, run: UInt64)
-    /// A machine loses its connections with everything on them, and its power.
+    /// A machine loses power, and all data in flight on its peer connections is lost.
     case sever(machine: Int, run: UInt64)
-    /// Looks whether the phase is over.
+    /// Checks whether the current phase is over.
     case phase
 }

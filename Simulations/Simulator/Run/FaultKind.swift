@@ -1,44 +1,44 @@
-/// What may go wrong in the safety phase. A run draws which of these happen, and how often.
+/// The faults that can be injected in the safety phase. Each run draws a subset and their weights.
 package enum FaultKind: String, CaseIterable, Sendable {
     /// A node's process or machine goes down and comes back after a while.
     case crashNode, crashLeader
     /// All machines lose power at once.
     case crashAll
-    /// Machines lose power at the very moment at which a client gets its next reply.
+    /// Machines lose power at the moment when a client gets its next reply.
     case crashAfterReply
-    /// For a while every new leader goes down soon after its election (the way to the paper's Figure 8).
+    /// For a while, every new leader fails soon after its election. This leads to Figure 8 of the Raft paper.
     case huntLeaders
-    /// Plots (`Simulation+Plots`): the paper's Figure 8, and a voter that goes down with its vote.
+    /// Scripted scenarios (`Simulation+Plots`): Figure 8 of the Raft paper, and a voter that crashes just after voting.
     case figure8, doubleVote
-    /// A node goes down again and again right after its start.
+    /// A node crashes repeatedly just after starting.
     case restartLoop
-    /// A node is asked to stop in order, and started again.
+    /// A node is shut down cleanly and restarted.
     case orderlyRestart
-    /// The nodes fall into groups that do not hear each other.
+    /// The network splits the nodes into groups.
     case splitGroups
     case isolateNode, isolateLeader
-    /// One node hears the others, or is heard by them, but not both.
+    /// One node can only send or only receive.
     case oneWay
-    /// Every node hears some of the others, no two the same ones.
+    /// A ring partition: every node reaches some peers, and no two nodes reach the same set.
     case bridge
-    /// Connections break and lose what was on its way.
+    /// Connections break and lose data in flight.
     case resetLink, resetNode, resetClients
-    /// A node does not run for a while and then gets everything at once.
+    /// A node is paused and then gets all its input at once.
     case pauseNode, pauseLeader
-    /// Somebody sets a machine's wall clock.
+    /// A machine's wall clock jumps.
     case wallJump
     /// A machine's clocks run faster or slower than before.
     case drift
     case slowDisk, slowNetwork
-    /// A disk has no room for another file, on a minority of the machines at most.
+    /// A disk fills up. Usually only a minority of the disks is full at a time.
     case fullDisk
     /// A machine comes back with an empty disk.
     case emptyDisk
-    /// Plots: a node comes back with an older copy of its disk, or without the last of what it had acknowledged.
+    /// Scripted scenarios: a node restarts with an older copy of its disk, or without the acknowledged end of its log.
     case olderDisk, lostTail
-    /// Plot: of the two that have a committed entry, one comes back with an empty disk and the other stays away for a while.
+    /// Scripted scenario: of the two nodes that have a committed entry, one loses it and the other stays down for a while.
     case forgottenCopy
-    /// An operator hands leadership on.
+    /// An operator transfers leadership.
     case transferLeadership
     /// An operator adds a node, or removes one.
     case changeMembers
@@ -46,36 +46,37 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case slowReader
     /// Every operation of one disk, or of all, takes from 0.1 ms to seconds longer.
     case stallDisk, stallAllDisks
-    /// What one node sends to one other is late, or does not arrive.
+    /// Data from one node to one peer is delayed or blocked.
     case slowLink, cutLink
-    /// A node goes down between two effects of a turn; or at its next disk operation of some kind, before it hears of the outcome.
+    /// A node crashes between two effects of a turn, or at its next disk operation of some kind, before it sees the result.
     case crashBetweenEffects, crashAtDiskOperation
-    /// The links of the next node that reads its disk break soon after: it may be helping another one to catch up.
+    /// A leader's links break soon after it reads its log from disk for a lagging follower.
     case resetAtRead
-    /// An operator hands leadership on several times in a row; or away and back, while a third node lags.
+    /// An operator transfers leadership several times in a row, or away and back while a third node lags.
     case relayLeadership
-    /// The power goes in the middle of a long write, and only some of its sectors reach the disk.
+    /// Power fails during a long write, and only some of its sectors reach the disk.
     case tearWrite
-    /// The leader is cut off with a burst of writes, or with the next change of the members: its log grows longer than the one that counts.
+    /// The leader is isolated with a burst of writes or an uncommitted membership change, so its log diverges and grows longer
+    /// than the new leader's.
     case strandLeader
-    /// The leader is stranded, goes down, and is needed again when the members have changed several times.
+    /// The leader is isolated and crashes. After several membership changes it is needed for a quorum again.
     case exileLeader
-    /// The next candidate is cut off before anybody hears of its term.
+    /// The next candidate is isolated before any peer learns its term.
     case strandCandidate
-    /// A minority goes down and stays so, and all else heals: the others have to agree on a leader, and catch up with it (`Simulation+Calm`).
+    /// A minority stays down and all other faults heal. The remaining nodes must elect a leader and catch up (`Simulation+Calm`).
     case bareMajority
-    /// A key appears in one replica's state (`Simulation+Divergence`).
+    /// An extra key is inserted into one replica's state (`Simulation+Divergence`).
     case corruptReplica
 
-    /// What harsh runs add (`Simulation+Harshness`).
+    /// The additional faults of harsh runs (`Simulation+Harshness`).
     static let harsh: [FaultKind] = [
         .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
         .relayLeadership, .tearWrite, .strandLeader, .strandCandidate, .bareMajority,
     ]
 
-    /// Machines that come back with less than they had (`Simulation+Losses`).
+    /// The faults that lose durable data (`Simulation+Losses`).
     static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
-    /// What every run may have.
+    /// The faults that any run may have.
     static let usual = allCases.filter {
         !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader && $0 != .corruptReplica
     }

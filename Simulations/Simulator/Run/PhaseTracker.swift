@@ -1,16 +1,16 @@
 import Base
 
-/// What a run goes through.
+/// The phases of a run, in order.
 enum Phase: Equatable {
-    /// Anything may fail.
+    /// Faults are injected.
     case safety
-    /// Everything has healed; clients go on, and every one must get answers.
+    /// All faults have healed. Clients keep sending, and each must get its replies.
     case answering
-    /// Clients send nothing more; what they sent is answered, and keys with a time to live run out.
+    /// Clients have stopped sending, and keys with a TTL expire.
     case silent
-    /// Every node is asked for all keys.
+    /// One client per node reads every key.
     case auditing
-    /// Nothing comes any more: the nodes reach the same state.
+    /// There is no more input. The nodes must converge to the same state.
     case settling
     case over
 }

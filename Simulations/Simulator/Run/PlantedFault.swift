@@ -3,74 +3,74 @@
 /// Faults in the simulated world work in every build. Faults in the product need their `mutants`, which only the mutated copy of
 /// the tree has (`Tests/simulation/catalogue`).
 package enum PlantedFault: String, CaseIterable, Sendable {
-    // In consensus.
+    // Bugs in consensus.
     /// A leader commits entries of older terms by counting replicas (paper, Figure 8).
     case commitOlderTermByCounting
-    /// Votes and acknowledgements leave before they are on disk.
+    /// Votes and acknowledgements are sent before they are durable.
     case acknowledgeBeforeSync
     /// A node forgets its vote when it crashes.
     case skipVotePersistence
-    /// A node that came back with less than it had votes and counts as if nothing had been.
+    /// A node that lost data votes and counts towards quorums as if it had lost nothing.
     case trustForgetful
-    /// A change of the members is committed by the quorum of before.
+    /// A membership change is committed by the old quorum.
     case countWithOldQuorum
-    /// Two changes of the members are on their way at once.
+    /// Two membership changes are in progress at once.
     case changeAtOnce
     /// A node that was removed is elected.
     case stayAfterRemoval
 
-    // In distributed snapshots.
-    /// Markers are lost, and the colours of frames are not looked at.
+    // Bugs in distributed snapshots.
+    /// Markers are lost, and the colours of frames are ignored.
     case loseMarkers
     /// A new channel does not begin with the markers of open snapshots.
     case noMarkersAtOpening
     /// The recording of a channel stops too soon.
     case stopRecordingEarly
 
-    // In state files.
+    // Bugs in state files.
     /// The log is trimmed as if no state file could be damaged.
     case trimTooFar
-    /// Connections that wait for replies which nobody knows are not closed.
+    /// Connections stay open although the outcome of their pending commands is unknown.
     case keepUnknown
-    /// Files are relied on without having been read back.
+    /// Files are trusted without being read back.
     case trustUnread
 
-    // In collections.
-    /// A list keeps an empty chunk in front of a large element, and is not stored whole.
+    // Bugs in collections.
+    /// A list keeps an empty chunk in front of a large element, and is stored incompletely.
     case keepEmptyChunk
 
-    // In commands that wait and transactions.
-    /// A new leader knows of nobody who waits.
+    // Bugs in blocking commands and transactions.
+    /// A new leader forgets the blocked clients.
     case forgetWaiters
-    /// Who waits is served twice.
+    /// A blocked client is served twice.
     case serveTwice
-    /// Who came last is served first.
+    /// The client that blocked last is served first.
     case serveLast
-    /// What was taken out for a client that is gone does not go back.
+    /// An element popped for a client that has disconnected is not put back.
     case keepHandovers
     /// A watched key that was changed and changed back counts as unchanged.
     case missReturn
-    /// A client that comes back under its name does not get the messages that it has missed.
+    /// A named subscriber that reconnects does not get the messages that it missed.
     case skipAtReturn
 
-    // In scripts.
+    // Bugs in scripts.
     /// A script reads the clock of the node that runs it.
     case scriptClock
     /// A client sees the state in the middle of a script.
     case readWithinScript
 
-    // In restorations of cuts.
-    /// What is committed and not applied is left out.
+    // Bugs in restoring a snapshot.
+    /// Entries that are committed but not applied are left out.
     case restoreWithoutTail
-    /// The part that knows least is taken.
+    /// The part with the lowest commit index is used.
     case restoreLowestCommit
-    /// The runs of the old cluster's nodes are taken for those of the new one's.
+    /// Incarnations of the old cluster's nodes are mistaken for those of the new cluster's.
     case restoreOldRuns
 
-    // In the world.
-    /// State files get their names without having been synced.
+    // Bugs in the simulated world.
+    /// State files are renamed into place without an fsync.
     case unsyncedStateFiles
-    /// The driver takes a follower for a leader.
+    /// The simulator reports a follower as a leader to the checkers.
     case secondLeader
     /// Disks forget writes that they had reported as durable.
     case forgetWrites
@@ -80,29 +80,29 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     case dropConnection
     /// Two replies leave in the wrong order.
     case swapReplies
-    /// A read returns what the key held before.
+    /// A read returns an older value of the key.
     case staleRead
     /// A command is executed twice.
     case executeTwice
-    /// A client sends a command again without the id that makes it happen once.
+    /// A client retries a command without its KV.ONCE id.
     case sendAgainPlain
-    /// A message does not reach one who listens.
+    /// A subscriber misses a message.
     case loseMessage
-    /// Who listens gets a message before it is committed.
+    /// A subscriber gets a message before it is committed.
     case deliverUncommitted
-    /// A client that keeps what it has read is not told of a change.
+    /// A tracking client misses an invalidation.
     case loseInvalidation
-    /// A reply never leaves.
+    /// A reply is lost.
     case loseReply
-    /// A node never hears from the others again.
+    /// A node receives nothing from its peers, even after the faults have healed.
     case deafNode
-    /// Keys with a time to live are gone too soon.
+    /// Keys with a TTL expire too early.
     case expireEarly
-    /// A leader stamps entries by its own clock, whatever the others show.
+    /// A leader timestamps entries with its own clock and ignores the clocks of its peers.
     case trustOwnClock
     /// A page of a scan lacks an element.
     case hideScanned
-    /// A node asks for a block of a file that does not exist.
+    /// A node writes to a file that does not exist.
     case strayWrite
 
     /// The mutants (files in `Simulations/Mutants`) that must be active during the run.
@@ -134,7 +134,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     /// Whether the bug shows only when nodes write state files.
     var needsStateFiles: Bool { [.unsyncedStateFiles, .trimTooFar, .keepUnknown, .trustUnread, .keepEmptyChunk].contains(self) }
 
-    /// The clients of the crowd that may meet the bug.
+    /// The stateful clients that are needed to trigger the bug.
     var crowd: Crowd {
         switch self {
         case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: .workers
@@ -145,11 +145,11 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         }
     }
 
-    /// What a run that meets the bug may break first.
+    /// The checks that may be the first to fail because of the bug.
     package var breaks: [Violation.Kind] {
         switch self {
         case .acknowledgeBeforeSync, .forgetWrites, .trustForgetful:
-            // A follower that lost what it acknowledged is sent nothing more: the cluster stands still once it can't do without it.
+            // A follower that lost acknowledged entries gets no more entries. The cluster stalls once it needs that follower.
             [
                 .committedEntryChanged, .leaderCompleteness, .linearizability, .exactlyOnce, .electionSafety, .stateDigest,
                 .logMatching, .progress, .recovery, .liveness, .convergence,
@@ -168,9 +168,9 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .skipVotePersistence, .secondLeader: [.electionSafety, .logMatching, .committedEntryChanged, .leaderCompleteness]
         case .loseMarkers, .noMarkersAtOpening, .stopRecordingEarly: [.cut]
         case .trimTooFar, .unsyncedStateFiles: [.recovery]
-        // DEBUG RELOAD may see it first.
+        // DEBUG RELOAD may detect it first.
         case .trustUnread: [.recovery, .cut, .stateDigest]
-        // Later replies take the place of those that never come.
+        // Later replies are mistaken for the ones that never arrive.
         case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry]
         case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [.restoration]
         case .forgetWaiters: [.liveness, .stateDigest]
@@ -184,9 +184,9 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .otherState: [.stateDigest]
         case .keepEmptyChunk: [.stateDigest, .recovery]
         case .dropConnection: [.droppedConnection]
-        // Whoever asked something else may take the reply for an answer.
+        // A swapped reply may look like a valid reply to the other command.
         case .swapReplies: [.reply, .linearizability, .exactlyOnce, .expiry, .stateDigest]
-        // Where the last read is the stale one, what it lacks counts as lost.
+        // If the final read is the stale one, the writes that it misses look lost.
         case .staleRead: [.linearizability, .exactlyOnce]
         case .executeTwice: [.exactlyOnce, .linearizability]
         case .loseReply: [.liveness, .reply]

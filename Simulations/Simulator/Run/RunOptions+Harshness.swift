@@ -4,7 +4,8 @@ import Node
 import Storage
 
 extension RunOptions {
-    /// Of four runs with faults one stays as it is, one gets some of the harsh kinds, and two are storms.
+    /// Draws additional faults and clients. Of four runs with faults, one keeps its faults, one gets some of `FaultKind.harsh`,
+    /// and two are storms (`drawStorm`).
     mutating func drawHarshness(keepsDuration: Bool) {
         var random = RandomGenerator(seed: seed ^ 0x6861_7273_68)
         let degree = random.index(below: 4)
@@ -31,12 +32,12 @@ extension RunOptions {
         if degree >= 2 {
             drawStorm(&random)
             absentAfter = .milliseconds(company.choice(of: [50, 200]))
-            // Here nodes are passed over and install states, under connections that last.
+            // In these runs, nodes are declared absent and install state files while client connections stay open.
             if company.chance(1, in: 4) {
                 drawCrowd(company.choice(of: [.workers, [.listeners, .keepers]]))
                 (absentAfter, readingKeeperCount) = (.milliseconds(50), 4)
             }
-            // Its timeouts are a quarter as long.
+            // A storm's timeouts are a quarter as long, so the run can be shorter.
             if !keepsDuration { duration = Nanoseconds(duration.rawValue / 2) }
         }
         disk.lateReadsOneIn = company.choice(of: [0, 0, 40])
@@ -51,23 +52,24 @@ extension RunOptions {
         let isSparse = company.chance(1, in: changesMembers ? 3 : 12)
         if isSparse { drawSparse(&company) }
         disk.failedReadsOneIn = company.choice(of: [0, 0, 0, 40])
-        // The next try comes before the run counts as stuck.
+        // The retry must come before the run counts as stuck.
         if disk.failedReadsOneIn > 0 { stateFiles.retryDelay = min(stateFiles.retryDelay, .milliseconds(500)) }
-        // Logs that differ, where logs are shortest.
+        // Make logs diverge in the runs that compact them most often.
         if stateFiles.logBytesMin <= 1 << 14, random.chance(1, in: 2) { faultWeights.append((.strandLeader, 4 * weight)) }
         if isSparse || degree >= 2 && stateFiles.tailBytes == 0 && faultWeights.contains(where: { $0.kind == .strandLeader }) {
-            // A burst becomes many entries, and no limit holds it back.
+            // Turn a burst of writes into many entries, with no limit holding it back.
             let usual = NodeLimits()
             (limits.batchBytesMax, limits.entryBytesMax) = (64, 64)
             (limits.clientProposalsMax, limits.proposalBytesMax) = (usual.clientProposalsMax, usual.proposalBytesMax)
             (limits.proposalWindowBytes, limits.unfragmentedBytesMax) = (usual.proposalWindowBytes, usual.unfragmentedBytesMax)
             raft.uncommittedBytesMax = 64 << 20
-            // One by one, with a new segment for every third, hundreds of them take a slow disk longer than a run may stand still.
+            // Sent one by one, with a new segment for every third, hundreds of entries would exceed `stallBound` on a slow disk.
             raft.appendBytesMax = max(raft.appendBytesMax, 4096)
         }
     }
 
-    /// Nothing fails, machines are fast and timers slow: whoever waits for a timer, or for the one slow disk, is late.
+    /// A timed run: no faults, fast machines and slow timers. A reply that waits for a timer or for the one slow disk exceeds the
+    /// latency bound.
     private mutating func drawTimed(_ random: inout RandomGenerator) {
         promptness = .milliseconds(50)
         hasSlowDisk = random.chance(1, in: 2)
@@ -79,12 +81,13 @@ extension RunOptions {
         (disk, delay) = (SimulatedDisk.Speed(write: quick, create: quick, read: quick), quick)
         (writesInline, lateOneIn, capacity) = (writesInline && !hasSlowDisk, 1 << 60, 1 << 20)
         drawCrowd([.workers, .listeners])
-        // What these ask for takes its time.
+        // These clients and features can legitimately take longer than the bound.
         (generatorCount, streamerCount, bankerCount, jugglerCount, takesSnapshots, hasSlowConsumers) = (0, 0, 0, 0, false, false)
         (clientCount, thinkTime) = (3, .milliseconds(20))
     }
 
-    /// Hardly any work: what is stuck is not set going by the next command, and logs differ by more than they grow.
+    /// A sparse run has very little traffic, so the next command does not unblock something that is stuck, and logs diverge by
+    /// more than they grow.
     private mutating func drawSparse(_ random: inout RandomGenerator) {
         (streamerCount, expiryClientCount, guestCount, jugglerCount, scans) = (0, 0, 0, 0, false)
         (producerCount, consumerCount, bankerCount, listenerCount, keeperCount) = (0, 0, 0, 0, 0)
@@ -94,13 +97,14 @@ extension RunOptions {
         faultInterval = .milliseconds(60)
     }
 
-    /// Short timeouts and a few kinds of short faults: dozens of leaders, logs that differ, and nodes that fall behind the log.
+    /// A storm has short timeouts and a few kinds of short faults. It produces dozens of leaders, diverging logs, and nodes that
+    /// lag behind the compacted log.
     private mutating func drawStorm(_ random: inout RandomGenerator) {
         raft.electionTimeoutMin = .milliseconds(60)
         raft.electionTimeoutMax = .milliseconds(120)
         raft.heartbeatInterval = .milliseconds(25)
         raft.inFlightMax = random.choice(of: [1, 2, 8, 32])
-        // When all has healed, the timeouts must suit the machines.
+        // The network must be fast enough for these timeouts once the faults have healed.
         if delay.lowerBound > .milliseconds(1) { delay = .microseconds(500)...Nanoseconds.microseconds(1_500) }
         disk.stallFactor = 4
         clientCount = min(clientCount, 5)
@@ -127,7 +131,7 @@ extension RunOptions {
             capacity = max(capacity, 1 << 16)
         }
         stateFiles = RunOptions.drawStateFiles(&random)
-        // A file has to be done between two faults.
+        // A state file must be able to complete between two faults.
         stateFiles.busyTurnBytes = max(stateFiles.busyTurnBytes, 1_000)
         stateFiles.idleTurnBytes = max(stateFiles.idleTurnBytes, 4_000)
         stateFiles.busyBytesPerSecond = 32 << 20

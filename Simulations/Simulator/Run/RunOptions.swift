@@ -5,7 +5,8 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// Clients that wait for elements, move amounts between accounts, listen to channels, and keep what they have read.
+/// The kinds of stateful clients. Workers push and block on elements, bankers transfer amounts between accounts, listeners
+/// subscribe to channels, and keepers cache what they read (CLIENT TRACKING).
 struct Crowd: OptionSet {
     let rawValue: UInt8
     static let workers = Crowd(rawValue: 1)
@@ -14,20 +15,20 @@ struct Crowd: OptionSet {
     static let keepers = Crowd(rawValue: 8)
 }
 
-/// Everything that characterises a run, drawn from its seed: rare paths are armed at random, so that over many seeds every
-/// combination has its turn.
+/// The configuration of a run, drawn from its seed. Rare code paths are enabled at random, so many seeds cover their
+/// combinations.
 package struct RunOptions: Sendable {
     package var seed: UInt64
-    /// What happens in a run of this kind: another number is another course of events with the same options. 0 for the usual one.
+    /// Selects a different sequence of random events with the same options. 0 is the default sequence.
     package var variant: UInt64 = 0
-    /// So many steps are those of the usual course before the variant's begins; 0 for none.
+    /// The number of steps that follow the default sequence before `variant` takes over; 0 for none.
     package var fork: UInt64 = 0
     package var nodeCount: Int
-    /// How long things may fail, in the simulation's time.
+    /// How long faults are injected, in simulated time.
     package var duration: Nanoseconds
-    /// After everything has healed, something must be answered or applied in any such time until all is.
+    /// After healing, the longest time allowed without a reply or an applied entry.
     package var stallBound = Nanoseconds.milliseconds(8_000)
-    /// After everything has healed, each step to the end takes no longer than this.
+    /// After healing, the longest time allowed for each phase.
     package var phaseBound = Nanoseconds.milliseconds(240_000)
 
     // The machines.
@@ -37,10 +38,10 @@ package struct RunOptions: Sendable {
     package var stateFiles = StateFileOptions()
     /// How often replicas compare digests; nil for never.
     package var digestCheckInterval: Nanoseconds?
-    /// Clients ask for state files.
+    /// Whether clients send SAVE and BGSAVE.
     package var asksForSaves = false
     package var disk: SimulatedDisk.Speed
-    /// The node's loop stands still while its log is written.
+    /// Whether the node's event loop blocks while it writes its log.
     package var writesInline: Bool
     /// Bounds of the time that one turn of a node takes.
     package var turn: ClosedRange<Nanoseconds>
@@ -50,14 +51,14 @@ package struct RunOptions: Sendable {
     package var wallOffsetMax: UInt64
 
     // The network.
-    /// Bounds of a connection's usual delay, one way.
+    /// Bounds of a connection's normal one-way delay.
     package var delay: ClosedRange<Nanoseconds>
-    /// One chunk in so many takes up to `lateFactor` times as long.
+    /// One chunk in this many takes up to `lateFactor` times as long.
     package var lateOneIn: UInt64
     package var lateFactor: UInt64
     /// Bytes in flight in one direction of a connection.
     package var capacity: Int
-    /// One chunk in so many arrives in pieces.
+    /// One chunk in this many is split before the node reads it.
     package var piecesOneIn: UInt64
 
     // The clients.
@@ -67,113 +68,113 @@ package struct RunOptions: Sendable {
     package var registerCount: Int
     /// Keys of other types than strings.
     var collections: [KeySpace.Use]
-    /// Clients that send commands of all families.
+    /// Clients that send generated commands of all families (`CommandGenerator`).
     package var generatorCount: Int
-    /// They also set values of up to so many bytes: frames of several blocks, and state files of several pieces.
+    /// They also set values of up to this size, which gives frames of several blocks and state files of several chunks.
     var ballastBytes = 0
-    /// Whether there is a client that scans what it changes.
+    /// Whether one client scans a collection while changing it.
     package var scans: Bool
-    /// Clients that put elements in, those that wait for them, and the keys between them.
+    /// The numbers of producers, of blocking consumers, and of the keys that they share.
     package var producerCount = 0
     package var consumerCount = 0
     package var workPlaces = 2
-    /// Clients that move amounts between accounts.
+    /// Clients that transfer amounts between accounts in transactions (`Simulation+Bank`).
     package var bankerCount = 0
-    /// They send further WATCHes before their transaction.
+    /// Whether they send more WATCH commands before their transaction.
     var watchesInSteps = false
-    /// Clients that listen to channels.
+    /// Clients that subscribe to channels.
     package var listenerCount = 0
-    /// Clients that keep what they have read.
+    /// Clients that cache what they read (CLIENT TRACKING).
     package var keeperCount = 0
-    /// More of those, which write nothing: their connections outlive what ends those of writers.
+    /// Additional caching clients that never write. Their connections survive events that close those of writers.
     package var readingKeeperCount = 0
-    /// Clients that log in as users who come and go.
+    /// Clients that log in as ACL users that are being created and revoked.
     var guestCount = 0
-    /// Commands of all families also stand in transactions and scripts.
+    /// Whether generated commands also run inside transactions and scripts.
     var wrapsDrawn = false
-    /// Clients that use several features together.
+    /// Clients that combine several features (`Simulation+Jugglers`).
     var jugglerCount = 0
     var hasScripts: Bool { bankerCount > 0 || wrapsDrawn || jugglerCount > 0 }
-    /// Workers send QUIT now and then, and wait for the end of their connection.
+    /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
-    /// The last write of a process may stay in the page cache, until the power goes.
+    /// Whether a crashed process's last write may stay in the page cache until a power loss.
     var cachesWrites = false
-    /// New leaders are asked for a change of the members at once.
+    /// Whether new leaders are asked for a membership change immediately.
     var rushesChanges = false
-    /// Clients mostly connect to the leader, as those do that know Sentinel.
+    /// Whether clients mostly connect to the leader, as Sentinel-aware clients do.
     var seeksLeader = false
-    /// Clients ask how long keys still live.
+    /// Whether clients send PTTL.
     var asksLifetimes = false
-    /// Clients that set and read keys with a time to live.
+    /// Clients that set and read keys with a TTL.
     package var expiryClientCount = 1
-    /// Clients that send on without waiting for replies: how many, how many commands ahead, and how long apart.
+    /// Clients that send without waiting for replies: their number, their pipeline depth and the pause between sends.
     package var streamerCount = 0
     package var streamAhead = 1
     package var streamPause = Nanoseconds.milliseconds(5)
-    /// One command of a worker in so many is a transaction; 0 for none.
+    /// One in this many commands of a worker is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
-    /// Instructions that a script goes on for in one turn.
+    /// The number of instructions that a script runs in one turn.
     package var scriptSlice = NodeOptions.defaultScriptSlice
-    /// Instructions after which it waits for an order.
+    /// The number of instructions after which a script waits for a log entry that lets it continue.
     package var scriptQuota = NodeOptions.defaultScriptQuota
-    /// When the clients of a silent node are passed over.
+    /// How long a node may have no link to the leader before it is declared absent and its blocked clients are skipped.
     package var absentAfter = Nanoseconds.milliseconds(2_000)
-    /// When clients that keep what they have read are told that their node has no leader.
+    /// How long a node may have no leader before it invalidates its clients' caches.
     var cachesWithoutLeader = Nanoseconds.milliseconds(1_000)
-    /// Some of those who wait for elements have narrow and slow connections.
+    /// Whether some consumers have slow connections with a tiny window.
     var hasSlowConsumers = false
-    /// In a run that is timed: how long a reply or a message may take, and whether one disk at a time takes longer than that.
+    /// For a timed run: the latency bound for replies and messages, and whether one disk at a time is slower than the bound.
     var promptness: Nanoseconds?
     var hasSlowDisk = false
-    /// How long a client waits for a reply before it gives the connection up; some never do.
+    /// A client's reply timeout, after which it closes the connection. Some clients have none.
     package var patience: ClosedRange<Nanoseconds>
 
     // The faults.
     package var faultInterval: Nanoseconds
     package var faultWeights: [(kind: FaultKind, weight: UInt64)]
-    /// Faults that strike at most.
+    /// The maximum number of faults to inject.
     package var faultsMax = Int.max
-    /// How long a machine stays down, a partition lasts and so on, about.
+    /// The mean duration of a fault, such as a machine's downtime or a partition.
     package var faultDuration: Nanoseconds
-    /// One fault in so many comes together with another one; 0 for none.
+    /// One fault in this many coincides with another; 0 for none.
     package var coincidesOneIn: UInt64 = 0
-    /// One fault in so many waits until a node tells its operator of something, and strikes then: in the middle of what is rare and short. 0 for none.
+    /// One fault in this many waits until a node logs a message, so that it hits rare, short-lived states; 0 for none.
     package var lurksOneIn: UInt64 = 0
-    /// Now and then a driver tries to send to a client without being asked to, as after any event of its socket.
+    /// Whether the driver sometimes flushes a client's output unasked, as a real one does after any socket event.
     var wakesSpuriously = false
-    /// A minority of disks may rot.
+    /// Whether a minority of disks may suffer bit rot.
     package var disksRot: Bool
-    /// One state file or part of a snapshot in so many is not what was written, from the first moment; 0 for none.
+    /// One state file or snapshot part in this many is corrupt as soon as it is written; 0 for none.
     package var filesLostOneIn: UInt64 = 0
     /// The policies that clients set along with `maxmemory`; empty in a run without memory limits.
     var evictionPolicies: [EvictionPolicy] = []
-    /// Members come and go.
+    /// Whether nodes are added and removed.
     package var changesMembers = false
-    /// Nodes are upgraded one by one, and sometimes once back, to a release that knows a newer version of the cluster.
+    /// Whether nodes are upgraded one by one to a release with a newer cluster version, and sometimes rolled back.
     package var mixesReleases = false
-    /// Machines that there may be in the whole run.
+    /// The maximum number of machines over the whole run.
     var machinesMax: Int { nodeCount + (changesMembers ? 5 : 0) }
-    /// Nodes accept or drop a late notice of what they closed themselves.
+    /// Whether the driver also reports the closing of peer links that the node closed itself.
     package var reportsOwnCloses: Bool
 
-    /// Whether snapshots are taken, one in about `snapshotInterval`, and how a node holds replies and limits recordings for them.
+    /// Whether snapshots are taken, their mean interval, and the nodes' limits for held replies and recorded channels.
     package var takesSnapshots: Bool
     package var snapshotInterval: Nanoseconds
     package var snapshots: SnapshotOptions
-    /// Whether other clusters go on from some of them.
+    /// Whether new clusters are started from some of the snapshots.
     package var continuesFromCuts = true
 
-    /// A scenario says what happens: there are no clients and phases of its own.
+    /// Whether a `ClusterScenario` controls the run, which then has no clients or phases of its own.
     var isScripted = false
 
-    /// A bug planted on purpose.
+    /// A deliberate bug that a checker must find.
     package var planted: PlantedFault?
 
-    /// Draws a run. What is given is not drawn (but the draws of everything else stay the same).
+    /// Draws the options of a run. An argument overrides its option without changing the other draws.
     ///
     /// - Parameters:
-    ///   - crowd: has clients that wait, move amounts, listen or keep what they read, which else one run in three has.
-    ///   - isHarsh: may be a storm, or have the harsh kinds of faults.
+    /// - crowd: forces stateful clients, which otherwise one run in three has.
+    /// - isHarsh: allows storms and the faults in `FaultKind.harsh`.
     package init(
         seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil, crowd: Bool = false,
         isHarsh: Bool = true
@@ -188,7 +189,7 @@ package struct RunOptions: Sendable {
         let base = random.choice(of: [30, 100, 100, 500, 4000] as [UInt64])
         delay = .microseconds(base)...Nanoseconds.microseconds(base * 3)
         raft = RunOptions.drawRaft(&random)
-        // One entry at a time over a slow network: no follower could keep up.
+        // A follower could not keep up with one entry per append over a slow network.
         if base > 500 { raft.appendBytesMax = max(raft.appendBytesMax, 1 << 16) }
         log = LogOptions(
             segmentBytes: random.choice(of: [4, 8, 16, 64, 256]) * 4096, spareSegments: 1 + random.index(below: 2),
@@ -197,19 +198,19 @@ package struct RunOptions: Sendable {
         limits.batchBytesMax = random.choice(of: [64, 1024, 1 << 20, 1 << 20])
         limits.clientProposalsMax = random.choice(of: [2, 10_000, 10_000])
         limits.proposalBytesMax = random.choice(of: [512, 64 << 20, 64 << 20])
-        // A generator of its own: the draws of everything else stay what they were.
+        // A separate generator leaves the other draws unchanged. The same holds for the generators below.
         var pieces = RandomGenerator(seed: seed ^ 0x7069_6563_6573)
         limits.unfragmentedBytesMax = pieces.choice(of: [16, 64, 1 << 20])
         limits.proposalWindowBytes = pieces.choice(of: [200, 1000, 16 << 20])
         limits.pieceBytesMax = pieces.choice(of: [16, 100, 256 << 10])
         limits.pieceWindowBytes = pieces.choice(of: [2_000, 20_000, 512 << 10])
-        // And another one: clients that are behind, whose input or replies wait.
+        // Backpressure limits for clients whose input or replies are queued.
         var flow = RandomGenerator(seed: seed ^ 0x666C_6F77)
         limits.clientAheadBytesMax = flow.choice(of: [10, 200, 1 << 20])
         limits.clientWaitingBytesMax = flow.choice(of: [0, 100, 1 << 20])
         limits.clientOutputBytesMax = flow.choice(of: [100, 256 << 20, 256 << 20])
         disk = RunOptions.drawDisk(&random)
-        // Nor could one that gets them one by one from a slow disk.
+        // A follower could not keep up either if the leader read entries one by one from a slow disk.
         if disk.read.lowerBound > .milliseconds(1) { raft.appendBytesMax = max(raft.appendBytesMax, 1 << 16) }
         writesInline = random.chance(1, in: 2)
         turn = .microseconds(2)...Nanoseconds.microseconds(random.choice(of: [20, 200]))
@@ -227,7 +228,7 @@ package struct RunOptions: Sendable {
         random.permute(&uses)
         collections = Array(uses.prefix(1 + random.index(below: 3)))
         generatorCount = random.choice(of: [1, 1, 2])
-        // A generator of its own, too.
+        // Scans.
         var scanning = RandomGenerator(seed: seed ^ 0x7363_616E_7321)
         scans = scanning.chance(1, in: 3) || planted == .hideScanned
         patience = .milliseconds(random.choice(of: [200, 1000]))...Nanoseconds.milliseconds(3_000)
@@ -235,7 +236,7 @@ package struct RunOptions: Sendable {
         faultDuration = .milliseconds(random.choice(of: [100, 400, 1_200]))
         faultWeights = RunOptions.drawWeights(&random)
         if faultWeights.contains(where: { $0.kind == .figure8 && $0.weight > 2 }) {
-            // The plots need leaders that come and go between single entries, and clients that keep them busy.
+            // The scripted scenarios need leader changes between single entries, and clients that keep the leaders busy.
             let quick = min(base, 500)
             delay = .microseconds(quick)...Nanoseconds.microseconds(quick * 3)
             raft.appendBytesMax = random.choice(of: [1, 1, 1, 200])
@@ -245,7 +246,7 @@ package struct RunOptions: Sendable {
             clientCount = max(clientCount, 5)
             faultInterval = min(faultInterval, .milliseconds(150))
         }
-        // A generator of its own.
+        // Data loss.
         var losing = RandomGenerator(seed: seed ^ 0x6C6F_7373_6573)
         if !faultWeights.isEmpty, losing.chance(1, in: 2) {
             faultWeights += FaultKind.losses.map { ($0, losing.choice(of: [0, 1, 1, 2])) }.filter { $0.1 > 0 }
@@ -257,35 +258,35 @@ package struct RunOptions: Sendable {
         if planted == .trustOwnClock { faultWeights = [(.wallJump, 2), (.crashNode, 1)] }
         disksRot = random.chance(1, in: 10) || planted == .trimTooFar
         reportsOwnCloses = random.chance(1, in: 2)
-        // A generator of its own.
+        // Scripts.
         var scripting = RandomGenerator(seed: seed ^ 0x7363_7269_7074)
         scriptSlice = planted == .readWithinScript ? 50 : scripting.choice(of: [50, 50, 1_000, 100_000])
         scriptQuota = scriptSlice * 5
         if random.chance(2, in: 3) || planted?.needsStateFiles == true { stateFiles = RunOptions.drawStateFiles(&random) }
         asksForSaves = random.chance(1, in: 4)
-        // A generator of its own, too.
+        // Files that are corrupt when written.
         var losingFiles = RandomGenerator(seed: seed ^ 0x6C6F_7369_6E67)
         filesLostOneIn = planted == .trustUnread ? 2 : planted == nil ? losingFiles.choice(of: [0, 0, 3, 20]) : 0
-        // Who has to wait longer than a run may stand still for the next try is not to need one.
+        // If a retry would come later than `stallBound`, the run must not need one.
         if stateFiles.retryDelay >= stallBound { filesLostOneIn = 0 }
         var snapshotRandom = Randomness(seed: seed).generator(for: .snapshots)
         let drawsSnapshots = snapshotRandom.chance(1, in: 2)
         let plantsInCuts = planted?.isOfSnapshots == true || planted?.isOfRestoring == true
         takesSnapshots = drawsSnapshots || plantsInCuts
-        // Another bug is to be found where it is, and not by what follows from it elsewhere.
+        // Other planted bugs must be found directly, not through their consequences in a restored cluster.
         continuesFromCuts = planted?.isOfRestoring ?? true
         snapshotInterval = .milliseconds(snapshotRandom.choice(of: [20, 100, 400]))
         snapshots = RunOptions.drawSnapshots(&snapshotRandom)
-        // Another bug is to be found where it is.
+        // A run with a planted bug has stateful clients only if it needs them, so that the intended checker finds the bug.
         let needed = planted?.crowd ?? []
         if planted == nil ? crowd || seed % 3 == 0 : !needed.isEmpty { drawCrowd(needed) }
-        // A generator of its own.
+        // Membership changes.
         var joining = RandomGenerator(seed: seed ^ 0x6A6F_696E_696E_67)
         let changes = !faultWeights.isEmpty && joining.chance(1, in: 4)
         if planted == nil ? changes : planted?.isOfMembers == true { drawChanges() }
-        // The moment in which such a bug does harm is short.
+        // Such a bug does harm only in a short window.
         if planted?.isOfMembers == true { faultInterval = .milliseconds(50) }
-        // Another bug is to be found where it is.
+        // Streaming clients would find a planted bug before the intended checker does.
         if planted == nil { drawStreams() }
         mixesReleases = planted == nil && joining.chance(1, in: 4)
         if planted == nil, isHarsh { drawHarshness(keepsDuration: duration != nil) }
@@ -293,7 +294,7 @@ package struct RunOptions: Sendable {
         if planted == nil, isHarsh, !crowd { drawMemoryLimits() }
     }
 
-    /// Clients that stream, and faults that coincide.
+    /// Draws the streaming clients, and how often faults coincide.
     private mutating func drawStreams() {
         var random = RandomGenerator(seed: seed ^ 0x7374_7265_616D)
         streamerCount = random.choice(of: [0, 2, 3])
@@ -303,7 +304,7 @@ package struct RunOptions: Sendable {
         expiryClientCount = random.choice(of: [1, 3])
     }
 
-    /// Members come and go. Disks forget nothing meanwhile, and plots count on who is there.
+    /// Enables membership changes. Removes data loss faults, and the scripted scenarios, which assume a fixed membership.
     private mutating func drawChanges() {
         changesMembers = true
         let plots: [FaultKind] = [.figure8, .doubleVote]
@@ -315,7 +316,7 @@ package struct RunOptions: Sendable {
         takesSnapshots = false
     }
 
-    /// Clients that wait for data, move amounts or listen.
+    /// Draws the stateful clients, including at least the `needed` kinds.
     mutating func drawCrowd(_ needed: Crowd) {
         var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
         if random.chance(1, in: 2) || needed.contains(.workers) {
@@ -325,7 +326,7 @@ package struct RunOptions: Sendable {
         workPlaces = random.choice(of: [2, 3, 4])
         if random.chance(1, in: 2) || needed.contains(.bankers) { bankerCount = random.choice(of: [1, 3]) }
         if planted == .readWithinScript {
-            // Somebody has to look just while another one's script stands still.
+            // One client must read just while another client's script is suspended.
             bankerCount = 8
             thinkTime = .milliseconds(5)
         }
@@ -343,7 +344,7 @@ package struct RunOptions: Sendable {
         return options
     }
 
-    /// Logs that are trimmed all the time, by files of a few chunks, encoded in the smallest steps or at once.
+    /// Frequent log compaction, with state files of a few chunks that are encoded in tiny steps or all at once.
     static func drawStateFiles(_ random: inout RandomGenerator) -> StateFileOptions {
         var result = StateFileOptions()
         result.logBytesMin = random.choice(of: [1 << 15, 1 << 17, 1 << 19, 1 << 20])
@@ -385,7 +386,7 @@ package struct RunOptions: Sendable {
         return speed
     }
 
-    /// Some runs see a little of everything, others much of one thing, and some nothing at all.
+    /// Some runs have a little of every fault, some have a lot of a few kinds, and some have none.
     private static func drawWeights(_ random: inout RandomGenerator) -> [(kind: FaultKind, weight: UInt64)] {
         switch random.index(below: 12) {
         case 0: return []

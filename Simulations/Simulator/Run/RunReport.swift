@@ -1,11 +1,11 @@
 import Base
 import Database
 
-/// What happened in a run, in figures.
+/// The counters of a run.
 package struct RunStatistics: Equatable, Sendable {
     package var events: UInt64 = 0
     package var turns: UInt64 = 0
-    /// Time that has passed in the run, and in the clusters that went on from its cuts.
+    /// Simulated time, including that of the clusters started from the run's snapshots.
     package var simulatedMicroseconds: UInt64 = 0
     package var elections = 0
     package var committed: UInt64 = 0
@@ -13,51 +13,51 @@ package struct RunStatistics: Equatable, Sendable {
     package var acknowledged = 0
     package var unknown = 0
     package var refused = 0
-    /// Commands that nobody models, answered, and those of them that were answered with an error.
+    /// Generated commands (which have no model) that got a reply, and those whose reply was an error.
     package var drawn = 0
     package var drawnErrors = 0
-    /// Scans that were taken to their end while what they go over changed.
+    /// Scans that completed while their collection was changing.
     package var scans = 0
-    /// Elements given to clients that waited, those that were given again as the node of the first one had died, and clients seen to leave a line.
+    /// Elements delivered to blocked clients, those redelivered after a node crash, and clients seen leaving a wait queue.
     package var given = 0
     package var givenAgain = 0
     package var served = 0
-    /// Transactions of the clients that move amounts, and those that did nothing because a watched key had changed.
+    /// Transactions of the bank clients, and those aborted because a watched key had changed.
     package var transactions = 0
     package var lostWatches = 0
-    /// Scripts that SCRIPT KILL has ended.
+    /// Scripts stopped by SCRIPT KILL.
     package var scriptsEnded = 0
-    /// Messages that came to clients who listen.
+    /// Messages received by subscribers.
     package var messages = 0
-    /// Changes that clients were told of who keep what they have read.
+    /// Invalidations received by caching clients.
     package var invalidations = 0
     package var crashes = 0
     package var faults = 0
     package var digestComparisons = 0
     /// Nodes that refused to start because their disk had lost data.
     package var refusedStarts = 0
-    /// Distributed snapshots that began, and those of them that were complete, and strict; and the frames in flight in them.
+    /// Distributed snapshots that were started, complete and strict, and the in-flight frames that they recorded.
     package var snapshots = 0
     package var completeSnapshots = 0
     package var strictSnapshots = 0
     package var framesInFlight = 0
-    /// Clusters that were restored from cuts of this run, and that ran on from them.
+    /// Clusters that were restored from this run's snapshots, and clusters that were resumed from them.
     package var restored = 0
     package var ranOn = 0
-    /// Keys whose history was too hard to decide.
+    /// Keys for which the linearizability checker reached its step limit.
     package var undecided = 0
-    /// Machines that came back with less than they had.
+    /// Machines that restarted with data loss.
     package var losses = 0
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
-    /// Changes of the members that were committed.
+    /// Committed membership changes.
     package var memberChanges = 0
-    /// Times that a copy of an older run was put back while the only other one with an entry went down.
+    /// How often a disk from an older incarnation was restored while the only other node with some entry went down.
     package var olderRuns = 0
-    /// State files written, and installed by nodes that were far behind.
+    /// State files written, and state files installed by lagging nodes.
     package var stateFiles: UInt64 = 0
     package var installs: UInt64 = 0
-    /// The forms of values that were read back from state files.
+    /// The value encodings that were read back from state files.
     package var forms = StoredForms()
     package init() {}
 }
@@ -71,13 +71,13 @@ package struct RunReport: Sendable {
     package var nodeCount: Int
     /// The same for the same seed and the same code.
     package var hash: TraceHash
-    /// The first promise that was broken; nil when all were kept.
+    /// The first check that failed; nil if all passed.
     package var violation: Violation?
     /// The simulation's time at the end.
     package var endedAt: Instant
     package var statistics: RunStatistics
 
-    /// One line.
+    /// A one-line summary.
     package var summary: String {
         let s = statistics
         var text = "seed \(seed): \(violation == nil ? "ok" : "FAILED") \(hash) \(nodeCount) nodes, \(seconds(endedAt)), "

@@ -1,7 +1,7 @@
 import Base
 
-/// Clients that move amounts between accounts in transactions. The accounts begin at nothing, so at every moment they add up to 0; each has a counter
-/// beside it that every transaction increments which changes the account, also one that leaves it as it was.
+/// Bank clients transfer amounts between accounts in transactions. The accounts start at 0, so they must always sum to 0. Each
+/// account has a counter that every write to the account increments, even a write that leaves the balance unchanged.
 extension Simulation {
     private static let accounts = 4
 
@@ -22,14 +22,14 @@ extension Simulation {
             send(end, .bank(step))
         }
         if let once = client.bank.once {
-            // The answer to it was lost, or it was refused.
+            // Send or retry it: an earlier attempt may have been refused, or its reply lost.
             let isPlain = options.planted == .sendAgainPlain && once.isSentAgain
             client.bank.once?.isSentAgain = true
             let id = "\(ordinals(client)).\(client.bank.ordinal)"
             return transaction(once.commands, .once, end: isPlain ? "EXEC" : "KV.ONCE \(id) EXEC")
         }
         if let sight = client.bank.sight {
-            // It takes its time, and watches more on the way: what it has lost by then stays lost.
+            // Delay the transaction with more WATCH commands. They must not reset a watch that has already been triggered.
             if options.watchesInSteps, phase == .safety, client.random.chance(3, in: 4) {
                 return send("WATCH \(ownName("bank")).terms", .any)
             }
@@ -56,7 +56,7 @@ extension Simulation {
             client.bank.once = BankState.Once(commands: ["INCR \(ordinals(client))"] + drawTransfer(client))
             sendBank(client, send)
         case 8:
-            // There and back: whoever watches the account has lost all the same.
+            // Change an account and change it back. This must still abort a transaction that watches it.
             let touched = client.random.index(below: Simulation.accounts)
             transaction(
                 ["INCRBY \(account(touched)) 5", "DECRBY \(account(touched)) 5", "INCR \(changes(touched))"], .moved)
@@ -67,7 +67,8 @@ extension Simulation {
         }
     }
 
-    /// Scripts that work in the middle of a transfer, or between two looks at the accounts, and are mostly suspended there.
+    /// Sends a script that loops in the middle of a transfer or between two reads of the accounts, and is usually suspended
+    /// there.
     private func sendBankScript(_ client: Client, _ send: (String, Client.Expectation) -> Void) {
         let work = client.random.choice(of: [0, 100, 3_000])
         if client.random.chance(1, in: 4) {
@@ -81,7 +82,7 @@ extension Simulation {
         send("EVAL \(Simulation.transferScript) 5 \(keys) \(1 + client.random.index(below: 9)) \(work)", .bank(.moved))
     }
 
-    // Without blanks, which part the words of a command.
+    // The script has no spaces, because spaces separate the arguments of a command.
     private static let transferScript = [
         "redis.call('decrby',KEYS[1],ARGV[1])", "redis.call('incr',KEYS[2])", "for i=1,0+ARGV[2] do end",
         "redis.call('incrby',KEYS[3],ARGV[1])", "redis.call('incr',KEYS[4])", "redis.call('set',KEYS[5],redis.call('time')[2])",
@@ -109,13 +110,13 @@ extension Simulation {
 
     func takeBank(_ step: BankStep, _ reply: Reply, _ client: Client) throws(Violation) {
         if isRefusal(reply) {
-            // What was not watched or read, nothing can depend on.
+            // A transaction must not depend on a WATCH or read that was refused.
             if case .once = step { return }
             client.bank.sight = nil
             return
         }
         if reply.isError("ERR Script killed by user with SCRIPT KILL") {
-            // It has moved nothing.
+            // A killed script has transferred nothing.
             statistics.scriptsEnded += 1
             return
         }
@@ -159,7 +160,7 @@ extension Simulation {
         }
     }
 
-    /// Planted: what is there in the middle of a script.
+    /// For `PlantedFault.readWithinScript`: the balances in the middle of a suspended script.
     private var balancesWithinScript: [Reply]? {
         guard let machine = machines.compactMap(\.node).first(where: { $0.machine.isSuspended })?.machine else { return nil }
         return (0..<Simulation.accounts).map { number in
@@ -184,7 +185,7 @@ extension Simulation {
         if sum != 0 { throw Violation(.transaction, "\(who) accounts that add up to \(sum): \(balances)") }
     }
 
-    // MARK: the end
+    // MARK: final checks
 
     func judgeBank() throws(Violation) {
         guard options.bankerCount > 0, let node = machines.compactMap(\.node).first else { return }

@@ -3,21 +3,21 @@ import Consensus
 import Node
 import Storage
 
-/// What the budgets remember of one run of a node.
+/// The state of the budget checks for one incarnation of a node.
 struct Spending {
     var logBytesAtStart = 0
     var stateFiles: UInt64 = 0
     var installs: UInt64 = 0
-    /// Of each peer that it probes in this term: where, and how often it has stepped back.
+    /// For each peer being probed in this term: the probed index, and how often the leader has stepped back.
     var probes: [(peer: NodeID, nextIndex: LogIndex, steps: Int)] = []
     var voters: [NodeID] = []
-    /// Since when it knows no leader, by its own clock.
+    /// Since when the node has had no leader, by its own clock.
     var leaderlessSince: Instant?
 }
 
-/// What breaks no promise and costs its users all the same: round trips, writes, waiting, memory and room on the disk.
+/// Budget checks find bugs that violate no safety guarantee but waste round trips, writes, time, memory or disk space.
 extension Simulation {
-    /// After each turn.
+    /// Runs the budget checks after each turn.
     func judgeBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         if raft.role == .leader { try judgeProbes(machine, raft) } else { machine.inside.spending.probes.clear() }
         if options.changesMembers { try judgePromotion(machine, raft) }
@@ -30,7 +30,7 @@ extension Simulation {
         if node.stateFilesWritten != machine.inside.spending.stateFiles { try judgeStateFiles(machine, node) }
     }
 
-    /// Each refusal takes a leader back by a whole term of its log at least (paper, end of section 5.3).
+    /// Each rejected append must take the leader back by at least a whole term of its log (Raft paper, end of section 5.3).
     private func judgeProbes(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let before = machine.inside.spending.probes
         machine.inside.spending.probes = raft.peers.filter { $0.state == .probe }.map { peer in
@@ -46,7 +46,7 @@ extension Simulation {
         )
     }
 
-    /// Who gets a vote is less than an election timeout behind (thesis, section 4.2.1).
+    /// A learner must be promoted only when it lags by less than an election timeout (Raft thesis, section 4.2.1).
     private func judgePromotion(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let before = machine.inside.spending.voters
         machine.inside.spending.voters = raft.configuration.voters
@@ -81,14 +81,14 @@ extension Simulation {
         throw Violation(.channel, "node \(machine.id) has long had no leader, and still has subscribers")
     }
 
-    /// Nor does it hear of changed keys, so after a while its clients are told to keep nothing.
+    /// A node without a leader does not learn of changed keys, so after a while it must invalidate its clients' caches.
     private func judgeCaches(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
         let allowed = options.cachesWithoutLeader.rawValue + options.raft.electionTimeoutMax.rawValue
         if leaderless.rawValue <= allowed || node.trackedKeyCount == 0 { return }
         throw Violation(.caching, "node \(machine.id) has long had no leader, and lets clients keep \(node.trackedKeyCount) keys")
     }
 
-    /// Nor has it seen what changed in the entries that an installed state file covers.
+    /// A node that installs a state file has not seen the changes in it, so it must invalidate its clients' caches.
     private func judgeCachesAtInstall(_ machine: Machine, _ node: Node) throws(Violation) {
         if node.stateFilesInstalled == machine.inside.spending.installs { return }
         machine.inside.spending.installs = node.stateFilesInstalled
@@ -96,7 +96,7 @@ extension Simulation {
         throw Violation(.caching, "node \(machine.id) has installed a state, and lets clients keep \(node.trackedKeyCount) keys")
     }
 
-    /// A state file is written for so much log, or because somebody or some trouble asks for one.
+    /// A node may write a state file only after enough log, on request, or to recover from a fault.
     private func judgeStateFiles(_ machine: Machine, _ node: Node) throws(Violation) {
         machine.inside.spending.stateFiles = node.stateFilesWritten
         let isTroubled =
@@ -104,20 +104,21 @@ extension Simulation {
             || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
         guard !isTroubled, let written = machine.disk.promises?.writtenBytes else { return }
         let bytes = written - machine.inside.spending.logBytesAtStart
-        // One for the log that the run began with, and one for what is on its way to the disk.
+        // Allow one for the log that the incarnation started with, and one for log that is still being written.
         if node.stateFilesWritten <= bytes / options.stateFiles.logBytesMin + savesAsked + 2 { return }
         throw Violation(
             .throughput, "node \(machine.id) has written \(node.stateFilesWritten) state files for \(bytes >> 10) KiB of log")
     }
 
-    // MARK: waiting
+    // MARK: latency
 
-    /// Whether what happens at a machine from this moment on is held to `RunOptions.promptness`: not at the start, nor where the disk is slow.
+    /// Whether `RunOptions.promptness` applies to a machine from `since` on. It does not during startup or while the disk is
+    /// slow.
     private func isTimed(_ machine: Machine, since: Instant) -> Bool {
         since > machine.slowUntil + .milliseconds(200) && commitTimes.first.map { since > $0 + .milliseconds(1_000) } ?? false
     }
 
-    /// One disk after the other is slow, so that it is also the one that the leader counts on.
+    /// Slows the disks down one after another, so that the slow one is sometimes the one that the leader relies on.
     func slowDown(_ machine: Machine) {
         guard phase == .safety else { return }
         note("node \(machine.id) has a slow disk")
@@ -127,7 +128,7 @@ extension Simulation {
         queue.schedule(.diskSlows(machine: (machine.index + 1) % machines.count), at: machine.slowUntil + .milliseconds(200))
     }
 
-    /// All that a client has sent is answered.
+    /// Checks the latency of a client's batch once all its replies have arrived.
     func judgeWaiting(of client: Client) throws(Violation) {
         guard let bound = options.promptness, let machine = client.link?.machines[1],
             isTimed(machines[machine], since: client.sentAt)
@@ -139,7 +140,7 @@ extension Simulation {
             "client \(client.index) at node \(machines[machine].id) has waited since \(seconds(client.sentAt)) for its replies")
     }
 
-    /// A node has applied entries in this turn, and has something to say to clients: to those that wait or listen, too, it is in time.
+    /// Checks that blocked clients and subscribers get their output soon after the entry that causes it was committed.
     func judgeNews(at machine: Machine, _ node: Node) throws(Violation) {
         guard let bound = options.promptness, node.machine.appliedIndex > machine.seen.appliedIndex,
             machine.effects.clientOutput.contains(where: { machine.connections[Int($0.rawValue) - 1].use != .any }),
@@ -151,9 +152,9 @@ extension Simulation {
             "node \(machine.id) tells its clients of an entry that was committed at \(seconds(committedAt))")
     }
 
-    // MARK: at rest
+    // MARK: leaks
 
-    /// Whether no node holds anything any more, in memory or on its disk, that it has no use for.
+    /// Whether every node has released all memory and files that it no longer needs.
     var nothingIsLeft: Bool {
         for machine in machines {
             guard let node = machine.node else { continue }

@@ -2,17 +2,19 @@ import Base
 import Consensus
 import Node
 
-/// A time in which a minority is down and nothing else fails.
+/// A liveness phase: a minority is down and nothing else fails.
 struct Calm {
     var absent: [Int]
-    /// When it began, or the node that is furthest behind last got on; and how far that one is.
+    /// When the phase began or the slowest node last made progress, and that node's applied index.
     var since: Instant
     var applied = LogIndex.zero
 }
 
-/// A majority is enough, in whatever state the faults have left it. When all heals at the end of a run, a node that comes back may hide that the others were stuck.
+/// Checks that a bare quorum makes progress from any state that the faults have left. The healing at the end of a run cannot
+/// check this, because a returning node may hide that the others were stuck.
 extension Simulation {
-    /// Begins a calm that has waited for a change of the members or a state file to be on its way, or for the end of an exile.
+    /// Begins a liveness phase that was waiting for a membership change or state file transfer to be half done, or for the
+    /// deposed leader of `FaultKind.exileLeader` to be needed.
     func calmIfDue(_ raft: Raft) throws(Violation) {
         if let (machine, known) = exile, isMajority(of: membership.configuration, { $0 == machine.id || !known.contains($0) }) {
             exile = nil
@@ -22,7 +24,8 @@ extension Simulation {
         if armed.isArmed(.halfDoneChange), isHalfDone(raft) { try beginCalm(among: raft.configuration) }
     }
 
-    /// Draws whether this is the moment: a leader sends a state file, or a follower has a change that another voter lacks.
+    /// Decides at random whether to begin now, while a leader sends a state file or a follower has a membership change that
+    /// another voter lacks.
     private func isHalfDone(_ raft: Raft) -> Bool {
         if raft.role == .leader {
             return raft.peers.contains { $0.state == .stateFile && $0.recentActive } && faultRandom.chance(1, in: 4)
@@ -30,20 +33,20 @@ extension Simulation {
         guard raft.isChanging else { return false }
         let voters = raft.configuration.voters
         let unaware = machines.compactMap(\.node).filter { voters.contains($0.id) && $0.raft.configuration.voters != voters }
-        // Above all where the change is about one of the two.
+        // Always begin if the change adds or removes one of these two nodes.
         if !unaware.isEmpty, !raft.configuration.members.contains(raft.options.id) { return true }
         return unaware.contains { !$0.raft.configuration.voters.contains($0.id) || faultRandom.chance(1, in: 8) }
     }
 
     /// - Parameters:
-    ///   - configuration: whose voters are counted; by default the committed one.
-    ///   - needed: it stays, and the oldest of the others go.
+    /// - configuration: the configuration whose voters are counted; by default the committed one.
+    /// - needed: a machine that must stay up. The oldest of the others go down.
     func beginCalm(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
         armed.disarm(.halfDoneChange)
         let voters = machines.filter { (configuration ?? membership.configuration).voters.contains($0.id) }
         guard voters.count >= 3, beginning == nil, voters.allSatisfy({ $0.hasLog && !$0.hasForgotten && !$0.isSpoiled })
         else { return }
-        // Mostly the one that leads; where it stays, all have to find back to it.
+        // Usually the leader goes down. If it stays up, all others must reconnect to it.
         var order = voters.map(\.index)
         faultRandom.permute(&order)
         if let leader = leader(), let place = order.firstIndex(of: leader.index) {
@@ -89,9 +92,11 @@ extension Simulation {
         }
     }
 
-    /// Whether one of them has to win: they are a majority by all of their logs, or by that of one which is behind none of that majority.
+    /// Whether an election must succeed: the nodes are a quorum in all their configurations, or in that of a node whose log is at
+    /// least as up to date as the quorum's.
     private func canElect(_ present: [Machine], isOverdue: Bool) -> Bool {
-        // A node that has yet to get its vote back is no part of a majority; nor is a new one that has never met those that are away (docs/internals/standing.md).
+        // A resyncing node does not count towards a quorum. Nor does a new node that has never met the nodes that are down
+        // (docs/internals/standing.md).
         let able = present.compactMap(\.node).filter { !$0.raft.isReturning && !(isOverdue && $0.raft.awaitsAllMembers) }
         if !able.isEmpty, able.allSatisfy({ isMajority(of: $0.raft.configuration, able.map(\.id).contains) }) { return true }
         return able.contains { candidate in

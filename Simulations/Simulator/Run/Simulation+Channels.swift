@@ -1,6 +1,6 @@
 import Base
 
-/// Clients that publish messages, and clients that listen to them.
+/// Clients that publish messages, and clients that subscribe to them.
 extension Simulation {
     func buildListeners() {
         guard options.listenerCount > 0 else { return }
@@ -28,7 +28,8 @@ extension Simulation {
         }
     }
 
-    /// Planted: the node that takes a message gives it to its own clients at once, and not again when it is committed.
+    /// For `PlantedFault.deliverUncommitted`: the publisher's node delivers the message to its own subscribers at once, instead
+    /// of when it is committed.
     private func deliverEarly(_ number: Int, _ channel: String, _ publisher: Client) {
         guard let place = channels?.channels.firstIndex(of: channel), let word = channels?.word(number) else { return }
         for client in clients where client.link?.machines[1] == publisher.link?.machines[1] {
@@ -46,13 +47,13 @@ extension Simulation {
         channels?.published(number, at: time)
     }
 
-    // MARK: listening
+    // MARK: subscribing
 
-    /// Begins or ends to listen, now and then, and asks for a sign of life.
+    /// Occasionally subscribes or unsubscribes, then sends a PING.
     func sendListening(_ client: Client, _ send: (String, Client.Expectation?) -> Void) {
         guard let names = channels?.channels else { return }
         if client.listening.isEmpty {
-            // Who comes back listens to the same.
+            // A named subscriber always subscribes to the same channels when it reconnects.
             switch client.listenerName == nil ? client.random.index(below: 3) : client.index % 3 {
             case 0: send("PSUBSCRIBE \(ownName("channel")).*", nil)
             case 1: send("SUBSCRIBE \(names.joined(separator: " "))", nil)
@@ -67,9 +68,9 @@ extension Simulation {
         send("PING \(token)", .pong(Array(token.utf8)))
     }
 
-    /// Takes what comes to a listener without having been asked for. False for a reply.
+    /// Handles a push message to a subscriber. Returns false if `reply` is an ordinary reply.
     func takeMessage(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
-        // Who is refused listens to nothing, and asks again.
+        // A refused client is not subscribed, and will try again.
         if isRefusal(reply) { return true }
         guard case .array(let parts) = reply, case .bulk(let kind) = parts.first, let names = channels?.channels else {
             return false
@@ -90,7 +91,7 @@ extension Simulation {
                 client.listening[heard] = nil
             }
         case "message" where parts[1] == .text("__kv__:gap"):
-            // Its node was behind, and nobody keeps what passed it by: it begins anew.
+            // The node lagged and the missed messages are no longer stored, so the subscription starts over.
             for (channel, listening) in client.listening.sorted(by: { $0.key < $1.key }) {
                 if client.listenerName != nil {
                     channels?.gap(listening, at: time)
@@ -130,16 +131,16 @@ extension Simulation {
     }
 
     func loseListening(_ client: Client) {
-        // Who has a name comes back, and goes on.
+        // A named subscriber will reconnect and resume.
         if client.listenerName == nil || client.isRetired {
             for listening in client.listening.values { channels?.lost(listening) }
         }
         client.listening.removeAll()
     }
 
-    // MARK: the end
+    // MARK: final checks
 
-    /// Whether everybody who listens has got everything.
+    /// Whether every subscriber has received all its messages.
     func judgeListening() throws(Violation) -> Bool {
         guard let channels, let node = machines.compactMap(\.node).first else { return true }
         var isComplete = true

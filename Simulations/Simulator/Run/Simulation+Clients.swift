@@ -1,10 +1,10 @@
 import Base
 
-/// Clients: what they send, when, and what they make of the replies.
+/// The simulated clients: their connections, their timers and the commands that they send.
 extension Simulation {
     func buildClients() {
         for index in 0..<options.clientCount { addClient(.worker, isPatient: index % 2 == 0) }
-        // Several at different nodes, which have to agree on what is gone.
+        // Several clients at different nodes must agree on which keys have expired.
         for _ in 0..<options.expiryClientCount { addClient(.expiry, isPatient: true) }
         for index in 0..<options.generatorCount { addClient(.generator, isPatient: index % 2 == 0) }
         addClient(.operator, isPatient: false)
@@ -25,7 +25,7 @@ extension Simulation {
         let client = Client(
             index: index, role: role, random: randomness.generator(for: .clients, of: index),
             patience: isPatient ? nil : options.patience)
-        // Where commands go in tiny pieces, or few at a time, a large one would take the whole run.
+        // With tiny fragments or a small proposal window, a large command would take the whole run.
         let pieceBytes = min(options.limits.pieceBytesMax, options.limits.unfragmentedBytesMax)
         if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
         if beginning != nil { client.tokenPrefix = "\(options.seed)/" }
@@ -33,10 +33,10 @@ extension Simulation {
         return client
     }
 
-    /// Sets the client's timer, and makes earlier ones void.
+    /// Sets the client's timer and cancels earlier ones.
     func schedule(_ client: Client, after span: Nanoseconds) {
         client.epoch += 1
-        // Between the entries of a timed run there are pauses: else the next one would hide what waits for a timer.
+        // A timed run needs pauses between entries. Otherwise the next entry would hide a reply that waits for a timer.
         let isLeisurely = options.promptness != nil && phase == .safety
         let span = isLeisurely ? min(Nanoseconds(span.rawValue * 30), .milliseconds(2_000)) : span
         queue.schedule(.client(client.index, epoch: client.epoch), at: time + span)
@@ -54,7 +54,7 @@ extension Simulation {
         if client.waiting.isEmpty {
             if !client.isRetired { sendBatch(client, link) }
         } else if phase == .safety {
-            // Out of patience: the outcome of what was sent is unknown.
+            // The client has timed out. The outcome of its pending commands is unknown.
             note("client \(client.index) gives up on connection \(link.number)")
             hangUp(client)
         }
@@ -87,7 +87,7 @@ extension Simulation {
         client.heldReply = nil
         if case .consumer = client.role {
             link.use = .waits
-            // Its replies leave a few bytes at a time, so that connections end and nodes go down in the middle of them.
+            // Its replies are sent a few bytes at a time, so connections break and nodes crash in the middle of a reply.
             if options.hasSlowConsumers, client.index % 3 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
         }
         if case .listener = client.role { link.use = .listens }
@@ -106,7 +106,7 @@ extension Simulation {
         if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
     }
 
-    /// The client's connection is over.
+    /// The client's connection was closed or broke.
     func lost(_ client: Client, _ link: Link) {
         guard client.link === link else { return }
         link.ends[0] = .gone
@@ -114,7 +114,7 @@ extension Simulation {
         if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
     }
 
-    /// What was not answered on the lost connection may have been executed, or may yet be.
+    /// Resets the client's connection state. Unanswered commands may have been executed, or may still be.
     private func forget(_ client: Client) {
         while let expectation = client.waiting.popFirst() {
             switch expectation {
@@ -156,7 +156,7 @@ extension Simulation {
         case .operator: sendTransfer(client, buffer)
         case .auditor: sendAudit(client, buffer)
         case .snapshots: sendSnapshots(client) { send($0, .snapshot, client, buffer) }
-        // A node may remember it for twice as long, which must be less than what counts as being stuck.
+        // A node may remember the snapshot for twice the timeout, which must be less than `RunOptions.stallBound`.
         case .lastSnapshot: send(["KV.SNAPSHOT", "TAKE", "TIMEOUT", "3000"], .snapshot, client, buffer)
         case .scripted: return sendScripted(client)
         }
@@ -167,7 +167,7 @@ extension Simulation {
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
         if case .juggler = client.role, client.random.chance(1, in: 4) {
-            // It goes in the middle of what it has sent.
+            // Disconnect while the commands are in progress.
             schedule(
                 client,
                 after: client.random.exponential(mean: Nanoseconds(link.delay.rawValue + options.disk.write.upperBound.rawValue)))
@@ -176,13 +176,13 @@ extension Simulation {
         }
     }
 
-    /// What client libraries send first.
+    /// Sends the setup commands that client libraries send on a new connection.
     private func sendGreeting(_ client: Client, _ buffer: ByteBuffer) {
         if case .scripted = client.role { return }
         var speaksThree = client.random.chance(1, in: 3)
         if case .keeper = client.role { speaksThree = true }
         if speaksThree { send(["HELLO", "3"], .setup, client, buffer) }
-        // Who listens under a name gets messages again when it comes back, and late ones.
+        // A named subscriber gets the messages that it missed when it reconnects, possibly with duplicates.
         if let name = client.listenerName { send(["CLIENT", "SETNAME", name], .setup, client, buffer) }
         if client.random.chance(1, in: 4), client.link?.use != .listens {
             send(["CLIENT", "SETNAME", "client\(client.index)"], .setup, client, buffer)
@@ -248,7 +248,7 @@ extension Simulation {
         send(command.words(key: keys.name(key)), .operation(number), client, buffer)
     }
 
-    /// Some commands in a transaction.
+    /// Sends a few commands in one transaction.
     private func sendTogether(_ client: Client, _ buffer: ByteBuffer) {
         var numbers: [Int] = []
         send("MULTI", .queued, client, buffer)
@@ -261,7 +261,7 @@ extension Simulation {
     }
 
     private func sendDrawn(_ client: Client, _ buffer: ByteBuffer) {
-        // As the state is, or from the newest state file and the log behind it.
+        // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
         if client.random.chance(1, in: 60) {
             savesAsked += 1
             send(

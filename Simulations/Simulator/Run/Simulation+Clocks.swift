@@ -1,12 +1,12 @@
 import Base
 import Node
 
-/// Clocks that are set or drift, and what the log's time may make of them.
+/// Clock jumps and drift, and checks of their effect on the log's time.
 extension Simulation {
     func disturbClock(_ kind: FaultKind) {
         var machine = faultRandom.choice(of: machines)
         if kind == .wallJump {
-            // In every other run the wrong clocks stay a minority.
+            // In every other run, only a minority of the clocks is ever wrong.
             let wrong = machines.filter(\.clock.wasSet)
             if options.seed % 2 == 0, (wrong.count + 1) * 2 >= machines.count, let first = wrong.first { machine = first }
             machine.clock.wasSet = true
@@ -20,7 +20,8 @@ extension Simulation {
         }
     }
 
-    /// The log alone ends a key: one that a reader has found gone by any clock would be back under a leader whose clock is behind.
+    /// Checks that a key reported as expired has expired in the log. A key that expired only by some node's clock would reappear
+    /// under a leader whose clock is slower.
     func judgeGone(_ number: Int, sentAt: Instant, _ client: Client) throws(Violation) {
         guard options.asksLifetimes, expiries.wasSet(number, before: sentAt),
             case .server(let index, let run, _) = client.link?.ends[1], machines[index].run == run,
@@ -32,12 +33,13 @@ extension Simulation {
             "node \(machines[index].id) has said that \(abbreviated(expiries.name(number))) is gone, and by its log it is there")
     }
 
-    /// While the clocks that were set are a minority, no entry has a time far ahead of the others: keys would be gone that have time left.
+    /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
+    /// would expire early.
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
         guard phase == .safety, node.hasFirstMembers, machines.count(where: \.clock.wasSet) * 2 < options.nodeCount,
             let latest = machines.lazy.filter({ !$0.clock.wasSet }).map({ $0.clock.now(at: self.time).wall }).max()
         else { return }
-        // Jumps of up to a second may hide in a slow round trip, and monotonic clocks drift by a twentieth.
+        // Jumps of up to a second may hide in a slow round trip, and monotonic clocks drift by up to 5%.
         let bound = 2_000_000 + Int64(time.nanoseconds / 20_000)
         let ahead = node.machine.time.microseconds - latest.microseconds
         if ahead > bound {

@@ -6,7 +6,7 @@ import Node
 struct DivergenceRecord {
     /// The machines that have had a corrupted state. A state file can spread it before the first digest check.
     var affected: [NodeID] = []
-    /// What the first node at each applied index derived from its state.
+    /// The derived state of the first node that reached each applied index.
     var derived: [LogIndex: (state: DerivedState, node: NodeID)] = [:]
 }
 
@@ -20,14 +20,14 @@ extension RunOptions {
         let losesVoters = disksRot || changesMembers || faultWeights.contains { FaultKind.losses.contains($0.kind) }
         guard nodeCount >= 3, nodeCount % 2 == 1, !losesVoters, !faultWeights.isEmpty, random.chance(1, in: 2) else { return }
         faultWeights.append((.corruptReplica, max(1, faultWeights.reduce(0) { $0 + $1.weight } / 3)))
-        // The checks of a cut reject replicas that differ.
+        // The snapshot checks would reject replicas that differ.
         takesSnapshots = false
         stateFiles.retryDelay = min(stateFiles.retryDelay, .milliseconds(500))
     }
 }
 
-/// Replicas whose state changes behind the log's back. The key lies in a database that no client uses, so only digests can show it.
-/// A run ends only when all states are equal again (`isSettled`).
+/// Corrupts a replica by inserting a key without a log entry. The key is in a database that no client uses, so only digests can
+/// reveal it. A run ends only when all states are equal again (`isSettled`).
 extension Simulation {
     private static let strayKey: StaticString = "stray"
     private static let strayDatabase: Int = 15
@@ -52,7 +52,8 @@ extension Simulation {
         if !divergence.affected.contains(machine.id) { divergence.affected.append(machine.id) }
     }
 
-    /// After each turn: an alarm has a cause, and a correct node is taken out of service only if a majority was corrupted.
+    /// Checks after each turn that every alarm has a cause, and that a correct node is taken out of service only if a majority
+    /// was corrupted.
     func judgeAlarms(_ machine: Machine, _ node: Node) throws(Violation) {
         if divergence.affected.isEmpty {
             guard node.hasSeenDigestsDiffer || node.isDiverged else { return }

@@ -2,22 +2,22 @@ import Base
 import Consensus
 import Storage
 
-/// A time in which every new leader goes down soon after its election.
+/// A period in which every new leader fails soon after its election (`FaultKind.huntLeaders`).
 struct Hunt {
     var until: Instant
-    /// A leader lives this long at most.
+    /// The longest time that a leader survives.
     var grace: Nanoseconds
-    /// It does not go down, but is alone until the next one is; so logs grow apart.
+    /// Whether each leader is isolated (until the next one is) instead of crashed, which makes logs diverge.
     var isolates: Bool
 }
 
-/// What goes wrong in the safety phase.
+/// Fault injection in the safety phase.
 extension Simulation {
-    /// Lets the next fault happen.
+    /// Injects the next fault and schedules the one after it.
     func strikeNext() throws(Violation) {
         guard phase == .safety else { return }
         queue.schedule(.fault, at: time + faultRandom.exponential(mean: options.faultInterval))
-        // A plot needs quiet to come off.
+        // Other faults would disturb a scripted scenario or a liveness phase.
         if !maySpring { return }
         if options.lurksOneIn > 0, !armed.isArmed(.logLine), faultRandom.chance(1, in: options.lurksOneIn) {
             armed.arm(.logLine)
@@ -26,7 +26,7 @@ extension Simulation {
         try strikeDrawn()
     }
 
-    /// One fault, and those that coincide with it.
+    /// Injects one random fault, and any that coincide with it.
     func strikeDrawn() throws(Violation) {
         repeat {
             try strike(drawFault())
@@ -63,7 +63,7 @@ extension Simulation {
         case .fullDisk:
             let machine = faultRandom.choice(of: machines)
             let full = machines.count { $0.disk.capacity != .max && $0 !== machine }
-            // Clients are refused writes while too many are.
+            // Usually keep full disks a minority, because the cluster refuses writes while too many are full.
             if full >= (machines.count - 1) / 2 && !faultRandom.chance(1, in: 3) { return }
             machine.disk.capacity = machine.disk.usedBytes
             queue.schedule(.diskHasRoom(machine: machine.index), at: time + Nanoseconds(faultSpan().rawValue * 2))
@@ -89,21 +89,21 @@ extension Simulation {
         case .relayLeadership: relayLeadership()
         case .slowReader:
             let client = faultRandom.choice(of: clients)
-            // What a client has not read when it goes is not sent again, though it comes back under its name.
+            // Skip named subscribers: messages that were sent but not read are not resent after a reconnect.
             guard let link = client.link, client.listenerName == nil else { return }
             link.pipes[1].isHeld = true
             queue.schedule(.readerRecovers(link: link.number), at: time + faultSpan())
         }
     }
 
-    /// - Parameter atOnce: the operator does not wait for the reply to what it asked before.
+    /// - Parameter atOnce: the operator does not wait for the reply to its previous request.
     func askForTransfer(atOnce: Bool = false) {
         guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
         if atOnce { hangUp(client) }
         if client.link == nil && !client.isConnecting { connect(client, to: (leader() ?? anyUp())?.index) }
     }
 
-    // MARK: whom
+    // MARK: choosing targets
 
     func faultSpan() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
 
@@ -144,7 +144,7 @@ extension Simulation {
         }
     }
 
-    /// Takes a machine down, in some way, and has it come back.
+    /// Crashes a machine and schedules its restart. Arguments that are nil are drawn at random.
     func strike(
         _ machine: Machine, mode: SimulatedDisk.CrashMode? = nil, losesPower: Bool? = nil, restartAfter: Nanoseconds? = nil
     ) throws(Violation) {
@@ -162,7 +162,7 @@ extension Simulation {
         queue.schedule(.restart(machine: machine.index, run: machine.run), at: time + span)
     }
 
-    /// A reply has just reached a client: everybody who may know of its command loses power now.
+    /// Cuts the power of all or most machines just after a reply has reached a client.
     func strikeAtReply() throws(Violation) {
         armed.disarm(.reply)
         let isAll = faultRandom.chance(2, in: 3)
@@ -171,7 +171,7 @@ extension Simulation {
         }
     }
 
-    /// A node has begun to lead.
+    /// Called when a node becomes leader.
     func noticeLeader(_ machine: Machine) {
         statistics.elections += 1
         rushChange(at: machine)
@@ -187,7 +187,7 @@ extension Simulation {
         queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
     }
 
-    /// The moment that was chosen for a machine has come.
+    /// Crashes or isolates a machine at the time that an earlier fault scheduled.
     func strikeAtMoment(_ machine: Machine) throws(Violation) {
         guard let hunt, hunt.isolates, machine === leader() else { return try strike(machine) }
         separate([machine.index])
@@ -202,19 +202,19 @@ extension Simulation {
         queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
     }
 
-    /// Silent damage to the disk of a machine that is down, at most on a minority.
+    /// Silently corrupts the disk of a machine that is down. Unrecoverable damage is limited to a minority.
     private func spoil(_ machine: Machine) {
-        // A new cluster begins when all of its members have met.
+        // A new cluster starts only once all its members have met.
         let hasBegun = machines.allSatisfy { $0.hasLog || $0.hasForgotten }
         guard options.disksRot, hasBegun, faultRandom.chance(1, in: 4) else { return }
         if faultRandom.chance(1, in: 2), !machine.hasRottenStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
-            // A node lets go of a log that it can't read, also behind the older file.
+            // A node discards log that it cannot read, including the log after its older state file.
             options.disk.failedReadsOneIn == 0
                 || StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
             let place = machine.disk.rotStateFile()
         {
-            // There is another one, and the log behind it.
+            // The node can recover from another state file and the log after it.
             note("the disk of node \(machine.id) rots: \(place)")
             machine.hasRottenStateFile = true
             return
@@ -262,7 +262,7 @@ extension Simulation {
         rescheduleArrivals()
     }
 
-    /// Connections that a partition cuts end after a while, or survive it.
+    /// Resets about half of the connections that the partition blocks, after a while. The others survive it.
     func breakSomeBlocked() {
         for case let link? in links where isBlocked(link, side: 0) || isBlocked(link, side: 1) {
             if faultRandom.chance(1, in: 2) { queue.schedule(.reset(link: link.number), at: time + faultSpan()) }
@@ -275,22 +275,22 @@ extension Simulation {
         rescheduleArrivals()
     }
 
-    /// What a partition held back, now or before, is on its way.
+    /// Schedules the delivery of data that a partition has held back and no longer blocks.
     func rescheduleArrivals() {
         if partition.isActive { note("blocked: \(partition.text)") }
         for case let link? in links {
             for side in 0...1 where !link.pipes[side].isScheduled && !isBlocked(link, side: side) {
                 let retry = link.pipes[side].nextDue.map { Simulation.nextRetry(after: $0, notBefore: time) } ?? time
                 let due = retry + delay(of: link)
-                // What is not read has arrived, and nobody sends it again.
+                // Data that the receiver is not reading has already arrived, so it is not retransmitted.
                 if !link.pipes[side].isHeld { link.pipes[side].delay(until: due) }
                 scheduleArrival(link, side: side)
             }
         }
     }
 
-    /// TCP sends what was not acknowledged again after 200 ms, then after twice as long each time, two minutes at most: when what was to
-    /// arrive at `due` has its next try.
+    /// The time of the next retransmission of data that should have arrived at `due`. TCP retransmits after 200 ms and doubles
+    /// the wait each time, up to two minutes.
     private static func nextRetry(after due: Instant, notBefore time: Instant) -> Instant {
         var (at, wait) = (due, UInt64(200_000_000))
         while at < time {

@@ -1,12 +1,13 @@
 import Base
 
-/// A run that has met something rare is worth more than a new seed: it is played again up to that moment, and goes on from there in another way.
+/// Forking. A run that has reached a rare coverage mark is worth more than a new seed, so it is replayed up to that step and
+/// continues with different random numbers.
 extension Simulation {
     func noteMoments(mayFork: Bool) {
         while moments.count < Situation.count { moments.append(mayFork ? steps : nil) }
     }
 
-    /// From here on the variant's sequences decide, and a fault strikes while the situation lasts.
+    /// Switches to the variant's random numbers, and injects a fault while the rare situation lasts.
     func fork() {
         note("the run leaves the usual course of its seed")
         randomness = Randomness(seed: options.seed, variant: options.variant)

@@ -5,17 +5,17 @@ import Database
 import Node
 import Storage
 
-/// What the state files hold: a form in which values are stored counts as met when a file with such a value was read back.
+/// Checks the contents of state files. A value encoding counts as covered once a file with such a value has been read back.
 extension Simulation {
-    /// Reads one in so many of the state files that a node has just written.
+    /// Reads a sample of the state files that a node has just written.
     func noticeStateFile(_ machine: Machine, _ node: Node) throws(Violation) {
         if fileSampler.samplesStateFile(of: machine.index, written: node.stateFilesWritten) { try readStateFile(of: machine) }
     }
 
-    /// Reads a node's newest state file from its disk, as its next start would: it must be whole, and the state after its entry.
+    /// Reads a node's newest state file as a restart would. It must be intact and hold the state as of its last entry.
     func readStateFile(of machine: Machine) throws(Violation) {
         guard !machine.isSpoiled, !machine.hasRottenStateFile,
-            // What the disk has lost is what the node does not rely on.
+            // Skip files that the disk corrupted when they were written: the node does not rely on them.
             let name = machine.disk.stateFiles.last(where: { !machine.disk.lost.contains($0) })
         else { return }
         var loader = StateFileLoader(
@@ -30,7 +30,7 @@ extension Simulation {
         } catch {
             throw Violation(.recovery, "node \(machine.id) has a state file that can't be loaded: \(error)")
         }
-        // Before the first change a node goes by the members of its start.
+        // Before the first membership change, a node uses the members that it was started with.
         if let known = membership.applied[state.appliedIndex], known.newestID != NodeID(0), known != header.configuration {
             throw Violation(.vote, "node \(machine.id) has a state file with other members than entry \(state.appliedIndex) had")
         }

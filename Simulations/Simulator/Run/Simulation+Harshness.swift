@@ -2,13 +2,13 @@ import Base
 import Node
 import Storage
 
-/// Where a node is to go down.
+/// The point at which a node will crash.
 enum CrashPoint {
-    /// When so many more of its effects are carried out.
+    /// After this many more effects have been executed.
     case effects(Int)
-    /// At its next disk operation of this kind. Rare kinds are drawn as often as writes.
+    /// At its next disk operation of this kind. Rare kinds are chosen as often as writes.
     case diskOperation(DiskStep)
-    /// When this operation is done, and the node has not heard of it.
+    /// When this operation has completed, before the node learns of it.
     case diskCompletion(UInt64)
     /// During its next write that has more than a sector of content.
     case longWrite
@@ -31,7 +31,7 @@ enum DiskStep: CaseIterable {
     }
 }
 
-/// Faults that put one thing out of step with the rest: one disk, one direction of one link, half of a turn.
+/// Asymmetric and precisely timed faults: one stalled disk, one direction of one link, a crash in the middle of a turn.
 extension Simulation {
     /// From 0.1 ms to 3.3 s, each order of magnitude as often as any other.
     private func drawLateness() -> Nanoseconds { .microseconds(100 << faultRandom.next(below: 16)) }
@@ -48,7 +48,7 @@ extension Simulation {
 
     func disturbLink(_ kind: FaultKind) {
         guard machines.count > 1 else { return }
-        // Most of what matters is sent by the leader.
+        // Prefer the leader, which sends most of the important messages.
         let from = (faultRandom.chance(1, in: 3) ? leader()?.index : nil) ?? faultRandom.index(below: machines.count)
         let to = (from + 1 + faultRandom.index(below: machines.count - 1)) % machines.count
         let until = time + Nanoseconds(faultSpan().rawValue * 2)
@@ -56,14 +56,14 @@ extension Simulation {
             machines[from].slowLink = (to, drawLateness(), min(until, phases.endOfSafety))
             return
         }
-        // What is cut already stays so: links break one by one.
+        // Links that are already cut stay cut, so they fail one by one.
         partition.cut(from: from, to: to, bothWays: faultRandom.chance(1, in: 2))
         queue.schedule(.heal(partition: partition.generation), at: until)
         breakSomeBlocked()
         rescheduleArrivals()
     }
 
-    /// How much longer than usual it takes what `side` sends now.
+    /// The extra delay for data that `side` sends now.
     func lateness(of link: Link, from side: Int) -> Nanoseconds {
         guard let from = link.machines[side], let slow = machines[from].slowLink, slow.to == link.machines[1 - side],
             time < slow.until
@@ -71,7 +71,7 @@ extension Simulation {
         return slow.delay
     }
 
-    /// Whether some node may take longer to say hello than one that starts waits for it.
+    /// Whether some node may be so slow that a starting peer stops waiting for its handshake.
     var isAnybodyLate: Bool { machines.contains { $0.disk.stall.rawValue > 0 || $0.slowLink.map { time < $0.until } ?? false } }
 
     func setTrap(_ kind: FaultKind) {
@@ -80,7 +80,8 @@ extension Simulation {
             ? .effects(faultRandom.index(below: 20)) : .diskOperation(faultRandom.choice(of: DiskStep.allCases))
     }
 
-    /// Only a leader reads for others, and only while one of them is behind its cache.
+    /// Triggers `FaultKind.resetAtRead`. Only a leader reads its log for peers, and only while a peer lags behind its entry
+    /// cache.
     func noticeRead(_ machine: Machine) {
         guard armed.resetsAtLogRead, maySpring, let raft = machine.node?.raft,
             raft.peers.contains(where: { $0.recentActive && $0.nextIndex < raft.firstCachedIndex })
@@ -91,12 +92,12 @@ extension Simulation {
         }
     }
 
-    /// Cuts a node off for longer than an election takes, and has one of its clients send a burst of writes.
+    /// Isolates a node for longer than an election takes, and makes one of its clients send a burst of writes.
     func strand(_ machine: Machine) {
         armed.disarm(.uncommittedChange, .candidacy)
         separate([machine.index])
         if options.changesMembers, faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
-            // Who has no vote is no help to it.
+            // Leave it connected to the non-voters, which cannot give it a quorum.
             for other in machines where !voters.contains(other.id) {
                 partition.reconnect(machine.index, other.index)
             }
@@ -105,18 +106,19 @@ extension Simulation {
         let end = time + options.raft.electionTimeoutMax + Nanoseconds(faultSpan().rawValue * 2)
         queue.schedule(.heal(partition: partition.generation), at: end)
         if exile == nil, faultRandom.chance(1, in: 4) {
-            // It still writes what it took alone when it hears of the others again.
+            // Stall its disk, so it is still writing its diverged entries when the partition heals.
             machine.disk.stall = .milliseconds(3_000)
             queue.schedule(.diskRecovers(machine: machine.index), at: end + options.raft.electionTimeoutMax)
         }
         guard let client = workers(at: machine).first else { return }
-        // Where commands go in pieces or a few at a time, a long one would take the whole run.
+        // With fragmented commands or a small proposal window, a long burst would take the whole run.
         let most = options.limits.entryBytesMax <= 64 ? 150 : 10
         let count = exile == nil ? 1 + faultRandom.index(below: most) : most
         interject(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
     }
 
-    /// Who lags while leadership goes away and comes back sees the same leader in another term, and answers what is long past.
+    /// Transfers leadership repeatedly. A node that lags while leadership moves away and back sees the same leader in a new term,
+    /// and sends stale responses.
     func relayLeadership() {
         var others = machines.filter { $0.isUp && $0 !== leader() }
         faultRandom.permute(&others)
@@ -138,7 +140,7 @@ extension Simulation {
         clients.filter { if case .worker = $0.role { $0.link?.machines[1] == machine.index } else { false } }
     }
 
-    /// Has a client send commands out of its turn, whatever the replies.
+    /// Makes a client send extra commands now. Their replies are not checked.
     func interject(_ commands: [[String]], _ client: Client) {
         guard let link = client.link else { return }
         let bytes = ByteBuffer()
@@ -146,33 +148,33 @@ extension Simulation {
             appendRequest(words.map { Array($0.utf8) }, to: bytes)
             client.waiting.append(.any)
         }
-        // Its timer was for the next batch, and would be taken for the end of its patience.
+        // Cancel its timer, which was set for the next batch and would be mistaken for a reply timeout.
         client.epoch += 1
         transmit(bytes.view.array, on: link, from: 0)
     }
 
-    /// A node tells its operator of something: a fault that lurks may take that for its moment.
+    /// Called when a node logs a message. May trigger a fault that is waiting for one.
     func noticeNews() {
         guard armed.isArmed(.logLine), faultRandom.chance(1, in: 3) else { return }
         armed.disarm(.logLine)
         ambush()
     }
 
-    /// Lets a fault strike before a message has gone there and back.
+    /// Schedules a fault within one network round trip.
     func ambush() {
         queue.schedule(.ambush, at: time + Nanoseconds(faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
     }
 
-    /// Has a driver look for output of one of its clients that nobody has announced.
+    /// Occasionally flushes a client connection although the node has announced no output for it.
     func wakeSpuriously(_ machine: Machine) {
         guard options.wakesSpuriously, !machine.connections.isEmpty, machine.random.chance(1, in: 8) else { return }
         flush(machine.random.choice(of: machine.connections), side: 1, machine)
     }
 
-    /// A plot needs quiet.
+    /// Whether a fault may strike now. Scripted scenarios and liveness phases must not be disturbed.
     var maySpring: Bool { phase == .safety && plot == nil && calm == nil }
 
-    /// Takes the effects away that lie behind the machine's crash point. False where this turn does not get there.
+    /// Removes the effects that come after the machine's crash point. Returns false if this turn does not reach that point.
     func cutShort(_ effects: inout NodeEffects, _ machine: Machine) -> Bool {
         guard maySpring, effects.exit == nil else { return false }
         switch machine.trap {

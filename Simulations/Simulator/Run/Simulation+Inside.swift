@@ -2,9 +2,9 @@ import Base
 import Consensus
 import Node
 
-/// What the checks of the inside remember of a node.
+/// What the white-box checks remember about a node.
 struct Inside {
-    /// An entry, ordered as logs that end with it are in an election (paper, section 5.4.1).
+    /// The term and index of a log's last entry, ordered as in an election (Raft paper, section 5.4.1).
     typealias Position = (term: Term, index: LogIndex)
 
     var memory: RaftInvariants.Memory?
@@ -13,18 +13,18 @@ struct Inside {
     var durable: Position = (.zero, .zero)
     /// The end of its log in each term in which it was a candidate.
     var campaigns: [Term: Position] = [:]
-    /// What any node knew to be committed, from the turn on that began at this time of the node's clock.
+    /// The cluster's highest commit index each time it changed, with the start of that turn by this node's clock.
     var commits: [(at: Instant, index: LogIndex)] = []
-    /// Turns in a row that have left a peer without entries that it could have.
+    /// Consecutive turns in which a peer was not sent entries that it could have been sent.
     var starvingTurns = 0
-    /// A deadline that has passed, and how many turns in a row have left it standing.
+    /// An expired deadline, and the number of consecutive turns that have not handled it.
     var overdue = (deadline: Instant.never, turns: 0)
-    /// When it has last taken bytes of each machine, by its own clock; and since when it leads and may speak.
+    /// By the node's own clock: when it last received bytes from each machine, and since when it has been an active leader.
     var heardAt = [Instant](repeating: Instant(nanoseconds: 0), count: 64)
     var listensSince = Instant.never
     var hasSpoken = false
     var spending = Spending()
-    /// It has no vote, and its disk says so.
+    /// Whether the node is resyncing after data loss (so it may not vote), and has stored that on its disk.
     var isReturning = false
 
     mutating func noteTurn(at instant: Instant, committed: LogIndex) {
@@ -32,10 +32,10 @@ struct Inside {
     }
 }
 
-/// Holds what nodes believe against what is so. A wrong belief is found when it arises: to do harm it would need a crash or an election in
-/// the next microseconds, too.
+/// White-box checks that compare a node's beliefs with the real state of disks and peers. They find a wrong belief at once.
+/// Clients would notice it only if a crash or an election followed within microseconds.
 extension Simulation {
-    /// After a turn, before its commits and elections are noted.
+    /// Runs after a turn, before its commits and elections are recorded.
     func observeInside(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         if let memory = machine.inside.memory, let broken = RaftInvariants.violation(from: memory, to: raft) {
             throw Violation(.progress, "node \(machine.id): \(broken)")
@@ -66,12 +66,13 @@ extension Simulation {
         machine(of: id)?.disk.promises?.had(entry.index, of: entry.term) ?? false
     }
 
-    /// Counted here, so that a mistake in `Configuration` does not hide itself.
+    /// Counts independently of `Configuration`, so that a bug there cannot hide itself.
     func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
         configuration.voters.count(where: holds) * 2 > configuration.voters.count
     }
 
-    /// What costs time and nothing else. The end of a turn may change what is due, and leave that to the next one; so three are looked at.
+    /// Finds bugs that only cost time. The end of a turn may leave new work for the next turn, so a check fails only after three
+    /// turns.
     private func judgePace(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let starved = RaftInvariants.starvedPeer(of: raft)
         machine.inside.starvingTurns = starved == nil ? 0 : machine.inside.starvingTurns + 1
@@ -89,7 +90,7 @@ extension Simulation {
         }
     }
 
-    /// A leader that hears no majority gives up, so that its clients are told.
+    /// A leader that hears from no quorum must step down, so that its clients get an error.
     private func judgeIsolation(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         let now = machine.clock.now(at: time).instant
         guard raft.role == .leader, machine.seen.ledTerm == raft.term, node.maySpeak else {
@@ -110,7 +111,7 @@ extension Simulation {
         defer { (machine.inside.hardState, machine.inside.last) = (state, last) }
         guard state != machine.inside.hardState, let vote = raft.vote else { return }
         if raft.role == .candidate { machine.inside.campaigns[raft.term] = last }
-        // Who came back with less takes over votes that it has not given now.
+        // A resyncing node adopts votes that it cast earlier. Those are not new votes.
         guard raft.leader == nil, !raft.isReturning, last == machine.inside.last,
             let other = self.machine(of: vote)?.inside.campaigns[raft.term], other < last
         else { return }
@@ -128,19 +129,19 @@ extension Simulation {
         }
         for peer in raft.peers where peer.matchIndex > .zero {
             guard let other = self.machine(of: peer.peer) else { continue }
-            // What a peer said to an earlier leadership, a leader in between may have undone.
+            // An acknowledgement from an earlier term is invalid: a leader in between may have overwritten the entries.
             if other.furthest.term < term {
                 throw Violation(
                     .durability, "node \(machine.id) counts on node \(peer.peer) in term \(term), of which that has never heard")
             }
-            // With that entry it would neither campaign, nor vote for those who lack it.
+            // With its own removal in its log, the peer would neither campaign nor vote for nodes that lack that entry.
             if options.changesMembers, peer.matchIndex > raft.appliedIndex,
                 !raft.configuration(at: peer.matchIndex).members.contains(peer.peer),
                 raft.configuration(at: raft.appliedIndex).members.contains(peer.peer)
             {
                 throw Violation(.vote, "node \(machine.id) has sent node \(peer.peer) the entry that removes it")
             }
-            // What it knows to be committed may have come by a state file.
+            // The peer may have received committed entries in a state file.
             if peer.matchIndex <= other.furthest.commit { continue }
             let hadIt = raft.term(at: peer.matchIndex).map { had(peer.peer, ($0, peer.matchIndex)) }
             if hadIt ?? other.disk.promises?.reached(peer.matchIndex) ?? false { continue }
@@ -153,7 +154,7 @@ extension Simulation {
         if index < raft.termStart {
             throw Violation(.durability, "node \(machine.id) commits entry \(index) of an older term by counting (Figure 8)")
         }
-        // A change of the members may have been appended behind the commit, in the same turn.
+        // A membership change may have been appended after the commit, in the same turn.
         if isMajority(of: raft.configuration, { had($0, (term, index)) }) { return }
         if isMajority(of: raft.configuration(at: index), { had($0, (term, index)) }) { return }
         throw Violation(.durability, "node \(machine.id) commits entry \(index), which no majority of the disks had")
@@ -169,7 +170,7 @@ extension Simulation {
         }
     }
 
-    /// A node that is as far as any has the members that were committed.
+    /// A node with the highest commit index must have the committed membership.
     private func judgeMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
         guard raft.commitIndex == membership.index, membership.configuration.newestID != NodeID(0) else { return }
         let voters = raft.configuration(at: raft.commitIndex).voters
@@ -179,7 +180,7 @@ extension Simulation {
             "at entry \(raft.commitIndex) node \(machine.id) has the voters \(voters), others \(membership.configuration.voters)")
     }
 
-    /// A start finds all that the run before had on its disk, unless the disk has lost something.
+    /// A restart must recover everything that the previous incarnation made durable, unless the disk has lost data.
     func judgeStart(_ machine: Machine) throws(Violation) {
         guard let node = machine.node, let promises = machine.disk.promises else { return }
         let (raft, written, memories, durable) = (node.raft, promises.hardState, promises.memories, machine.inside.durable)
@@ -198,7 +199,7 @@ extension Simulation {
             if found.run >= memory.run && found.votedIn >= memory.votedIn { continue }
             throw Violation(.durability, "node \(machine.id) had written \(memory), and starts with \(found)")
         }
-        // A log that a state file has emptied was of another history.
+        // Installing a state file empties a log that had diverged.
         if raft.baseIndex > .zero, raft.lastIndex == raft.baseIndex { return }
         if durable.index > raft.baseIndex, raft.term(at: durable.index) != durable.term {
             throw Violation(

@@ -2,19 +2,19 @@ import Base
 import Database
 import Node
 
-/// What a reply to a juggler belongs to.
+/// The step that a reply to a juggler (a client that combines features) belongs to.
 enum JugglingStep {
     /// A pop under KV.ONCE, by the number in its id.
     case pop(Int)
-    /// A database's tag, and its queue.
+    /// A read of a database's tag and queue.
     case audit
-    /// A key that is read behind WATCH; and the transaction that depends on it, with what it was.
+    /// A read of a watched key, and the transaction that depends on it, with the value that was read.
     case watched(String)
     case underWatch(Reply)
 }
 
-/// Jugglers use features together that the other clients use one by one: they wait under KV.ONCE with the same ids, swap the databases that they
-/// wait in, and watch keys that expire, come and go.
+/// Jugglers are clients that combine features which other clients use separately. They block under shared KV.ONCE ids, swap the
+/// databases that they block in, and watch keys that expire, appear and disappear.
 extension Simulation {
     static let juggledDatabase = 5
 
@@ -39,16 +39,16 @@ extension Simulation {
         if choice < 5 { transaction(["GET \(tag)", "LRANGE \(queue) 0 9"], .audit) }
         switch choice {
         case 0...2:
-            // Before that version what goes back does not follow SWAPDB (docs/internals/stored-formats.md).
+            // Before cluster version 2, a returned element does not follow SWAPDB (docs/internals/stored-formats.md).
             guard machines.contains(where: { $0.node?.machine.clusterVersion ?? .first >= .second }) else { return }
             send("EVAL \(Simulation.pushScript) 2 \(tag) \(queue) \(client.nextToken())", .any)
         case 3...4:
-            // Mostly the first that nobody has an answer to.
+            // Usually the first id that no client has a reply for.
             let number = max(0, oncePops.nextID - (client.random.chance(1, in: 4) ? 1 : 0))
             send("KV.ONCE \(queue).\(number) BLPOP \(queue) 0.1", .juggling(.pop(number)))
         case 5...6:
             send("BLPOP \(queue) 0.05", .any)
-            // By another one: behind the pop it would wait until that is answered.
+            // Another client sends SWAPDB. On this connection it would wait for the pop's reply.
             let idle = clients.first { if case .juggler = $0.role { $0.link != nil && $0.waiting.isEmpty } else { false } }
             if let idle, phase == .safety {
                 interject([["SWAPDB", "\(Simulation.juggledDatabase)", "\(Simulation.juggledDatabase + 1)"]], idle)
@@ -66,7 +66,7 @@ extension Simulation {
     func takeJuggling(_ step: JugglingStep, _ reply: Reply, _ client: Client) throws(Violation) {
         note("client \(client.index) juggles: \(step) → \(reply)")
         client.watched = nil
-        // A watch may be left standing.
+        // Reconnect, because a WATCH may still be active.
         if isRefusal(reply) { return hangUp(client) }
         if reply.isError { throw Violation(.reply, "\(step) of client \(client.index) is answered with \(reply)") }
         switch step {

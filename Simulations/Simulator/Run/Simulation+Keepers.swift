@@ -1,6 +1,6 @@
 import Base
 
-/// Clients that keep what they have read, and are told when it changes. They change it themselves, too.
+/// Keepers are clients with a client-side cache (CLIENT TRACKING). They also write the keys that they cache.
 extension Simulation {
     private static let keptKeys = 5
 
@@ -14,7 +14,7 @@ extension Simulation {
 
     // MARK: sending
 
-    /// What each connection of such a client sends first, in protocol 3.
+    /// Enables tracking at the start of each connection, which uses RESP3.
     func sendTracking(_ client: Client, _ send: (String, Client.Expectation) -> Void) {
         let mode = client.random.choice(of: KeptValues.Mode.allCases)
         client.kept = KeptValues(mode: mode)
@@ -30,7 +30,7 @@ extension Simulation {
             case 2: send("DEL \(key)", .kept(.removed(number)))
             case 3: send("PEXPIRE \(key) \(1 + client.random.index(below: 60))", .kept(.limited))
             default:
-                // It has most of what it needs.
+                // Usually skip the read if the value is cached.
                 if client.kept.values[number] != nil && !client.random.chance(1, in: 6) { continue }
                 if client.kept.mode == .optIn { send("CLIENT CACHING YES", .setup) }
                 send("GET \(key)", .kept(.read(number)))
@@ -48,8 +48,8 @@ extension Simulation {
         if reply.isError { throw Violation(.reply, "a client that keeps what it reads is answered with \(reply)") }
         switch step {
         case .read(let number):
-            // Of a change that its node knew of, it would have been told before. Broadcasts come behind all that changed together, and the end of a key
-            // behind the entry that carries the time.
+            // A change must be invalidated before a read shows it. There are two exceptions: broadcasts follow the whole batch of
+            // changes, and the invalidation of an expired key follows the entry that advances the time.
             if let kept = client.kept.values[number], kept != reply, reply != .null, client.kept.mode != .broadcasts {
                 throw Violation(
                     .caching,
@@ -66,7 +66,7 @@ extension Simulation {
         if client.kept.mode == .noLoop && client.kept.values[number] != nil { client.kept.values[number] = value }
     }
 
-    /// Takes the news that keys have changed. False for a reply.
+    /// Handles an invalidation message. Returns false if `reply` is an ordinary reply.
     func takeInvalidation(_ reply: Reply, _ client: Client) -> Bool {
         guard case .array(let parts) = reply, parts.count == 2, parts[0] == .text("invalidate") else { return false }
         if options.planted == .loseInvalidation && sabotageNow() { return true }
@@ -80,9 +80,9 @@ extension Simulation {
         return true
     }
 
-    // MARK: the end
+    // MARK: final checks
 
-    /// Whether all that clients keep is as it is.
+    /// Whether every cached value is current.
     var keptIsTrue: Bool {
         guard options.keeperCount > 0, let node = machines.compactMap(\.node).first else { return true }
         let reader = StateReader(node.machine)

@@ -12,25 +12,25 @@ extension Plot {
     struct ForgottenCopy {
         var until: Instant
         let leader: Int
-        /// It hears nothing of the entry.
+        /// The follower that never gets the entry.
         let without: Int
-        /// It has the entry, and forgets it.
+        /// The follower that gets the entry and loses it.
         let victim: Int
     }
 }
 
-/// Machines that come back with less than they had.
+/// Machines that restart with data loss.
 ///
-/// Raft stands on disks that forget nothing. So this may strike a minority at a time, as long as it takes until the members struck have
-/// their state back. Beyond that an emptied disk is noticed whatever else happens. An older copy or a lost tail is noticed by those who know
-/// what the node acknowledged; if they are away just then, nobody can know it, so these two strike while the others are there.
+/// Raft assumes that disks lose nothing, so only a minority may be affected until those nodes have resynced. Within that limit,
+/// an empty disk is always detected. An older copy or a lost log tail can be detected only by peers that know what the node
+/// acknowledged, so these two faults are injected only while the peers are up.
 extension Simulation {
-    /// Whether another machine may forget something now.
+    /// Whether this machine may lose data now.
     private func mayForget(_ victim: Machine) -> Bool {
         !victim.isSpoiled && mayLose(victim) && machines.allSatisfy { $0.hasLog || $0.hasForgotten }
     }
 
-    /// Whether those that have lost something are a minority with this one.
+    /// Whether the machines with data loss would still be a minority with this one.
     func mayLose(_ victim: Machine) -> Bool {
         let others = machines.count { $0 !== victim && ($0.isSpoiled || $0.hasForgotten || $0.lacksVote) }
         return others < (machines.count - 1) / 2
@@ -46,11 +46,11 @@ extension Simulation {
         machine.copy = nil
     }
 
-    /// Notes who has its state back.
+    /// Records when a node has finished resyncing.
     func noteRemembered(_ machine: Machine, _ node: Node, isReturning: Bool) {
         if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
         if isReturning { machine.lacksVote = true } else if machine.lacksVote, node.isWholeOnDisk { machine.lacksVote = false }
-        // Before it has met a leader it can't know what it forgot.
+        // A node cannot know what it lost until it has heard from a leader.
         guard machine.hasForgotten, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
             node.machine.appliedIndex >= machine.forgotThrough
         else { return }
@@ -59,7 +59,7 @@ extension Simulation {
         machine.hasLostTail = false
     }
 
-    /// Somebody puts an empty disk into a machine.
+    /// Replaces a machine's disk with an empty one.
     func emptyDisk(of machine: Machine) throws(Violation) {
         guard mayForget(machine) else { return }
         try strike(machine, losesPower: true)
@@ -90,7 +90,7 @@ extension Simulation {
         guard raft.commitIndex > other.lastIndex, mayForget(machines[plot.victim]) else { return }
         note("plot: node \(machines[plot.victim].id) forgets entry \(raft.commitIndex), node \(machine.id) goes down")
         let victim = machines[plot.victim]
-        // An older copy is noticed by whoever knows of a run that came after it.
+        // An older copy can be detected only by a peer that knows of a later incarnation.
         let isKnown = machines[plot.without].node?.knowsIncarnation(of: victim.id, after: victim.copyRun) == true
         let copy = isKnown ? victim.copy : nil
         try strike(victim, mode: .any, losesPower: true, restartAfter: .milliseconds(faultRandom.next(below: 50)))
@@ -111,7 +111,7 @@ extension Simulation {
             !partition.isActive, !isAnybodyLate
         else { return }
         let victim = faultRandom.choice(of: machines.filter { $0 !== leader })
-        // Everybody has heard of the victim's present run, and whoever leads knows what it acknowledged.
+        // All peers must know the victim's current incarnation, and the leader must know what it acknowledged.
         guard mayForget(victim), victim.node?.raft.leader == leader.id,
             machines.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
         else { return }
@@ -125,7 +125,7 @@ extension Simulation {
             try strike(victim, mode: .any, losesPower: true, restartAfter: .milliseconds(faultRandom.next(below: 100)))
             victim.disk.restore(copy)
         } else {
-            // What was on its way is not there: damage before it would be found.
+            // Drop the writes in flight. If they survived, recovery would detect the damage before them.
             try strike(victim, mode: .lost, losesPower: true, restartAfter: .milliseconds(faultRandom.next(below: 100)))
             victim.disk.loseTail(1 + faultRandom.index(below: 3))
         }

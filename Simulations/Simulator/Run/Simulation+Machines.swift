@@ -4,8 +4,7 @@ import Consensus
 import Node
 import Storage
 
-/// Machines: starting and crashing them, a node's turns and what it asks for in them. This is the driver that `Server` is in
-/// the real world.
+/// Starts and crashes machines, runs their turns and executes their effects. This is the simulated counterpart of `Server`.
 extension Simulation {
     func buildMachines() {
         var random = randomness.generator(for: .machines)
@@ -32,7 +31,7 @@ extension Simulation {
         if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
         let drift =
             options.driftMax == 0 ? 0 : Int64(machineRandom.next(below: 2 * options.driftMax)) - Int64(options.driftMax)
-        // No clock shows less than the log's time at the beginning.
+        // No clock starts earlier than the log's time in the initial state.
         let epoch = max(SimulatedClock.epoch, beginning?.wall.microseconds ?? 0)
         var clock = SimulatedClock(
             origin: machineRandom.next(below: 1 << 40), base: time, driftPartsPerMillion: drift, epoch: epoch)
@@ -45,7 +44,7 @@ extension Simulation {
         return machine
     }
 
-    /// Disks lose files, and are late with reads or fail them, only while things may fail.
+    /// Disks corrupt files and delay or fail reads only while faults are being injected.
     func setDiskFaults(_ disk: SimulatedDisk) {
         let mayFail = phase == .safety && calm == nil
         disk.losesFilesOneIn = mayFail ? options.filesLostOneIn : 0
@@ -59,7 +58,7 @@ extension Simulation {
         var result = NodeOptions(
             id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard,
             release: machine.isUpgraded ? Simulation.nextRelease : Simulation.release)
-        // Clocks that nobody has set are the right ones.
+        // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
         result.raft = options.raft
@@ -79,12 +78,12 @@ extension Simulation {
 
     /// The name is fixed, so that a new release number does not change the trace hash of every seed.
     private static let release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
-    /// It carries out the log as this one does, and knows one version more.
+    /// A release that executes the log in the same way, and supports one more cluster version.
     private static let nextRelease = Release(name: "next", semantics: release.semantics + [0])
 
-    /// Before a start: another release may have been installed. There is a way back as long as somebody else has the old one.
+    /// May upgrade or roll back a node before it starts. A rollback is possible while another node still has the old release.
     private func install(on machine: Machine) {
-        // A cut may be of a cluster that has the newer version already.
+        // The snapshot may come from a cluster that already has the newer version.
         if beginning != nil { machine.isUpgraded = true }
         if !options.mixesReleases || beginning != nil { return }
         if machine.index >= options.nodeCount {
@@ -92,13 +91,14 @@ extension Simulation {
         } else if !machine.isUpgraded {
             machine.isUpgraded = machine.run > 0 && machine.random.chance(1, in: 2)
         } else if !options.changesMembers, machines.contains(where: { $0 !== machine && !$0.isUpgraded }) {
-            // Who has not noticed the end of its last run still takes it for upgraded (docs/decisions/0052-cluster-versions.md).
+            // A peer that has not noticed the end of the last incarnation still considers the node upgraded
+            // (docs/decisions/0052-cluster-versions.md).
             let isMissed = !links.contains { $0?.machines[0] != nil && $0?.machines.contains(machine.index) == true }
             machine.isUpgraded = !(isMissed && machine.random.chance(1, in: 3))
         }
     }
 
-    // MARK: start and end
+    // MARK: start and stop
 
     /// Starts the node from what is on the disk.
     func start(_ machine: Machine) throws(Violation) {
@@ -147,10 +147,10 @@ extension Simulation {
         scheduleWake(machine)
     }
 
-    /// A node that can't start is right if its disk has lost data, and wrong if not.
+    /// A node may refuse to start only if its disk is damaged.
     private func refuse(_ machine: Machine, _ error: StorageError) throws(Violation) {
         note("node \(machine.id) refuses to start: \(error)")
-        // With its tail a log may lose the word that its beginning was let go of.
+        // The lost tail may have held the record that the log's beginning was compacted.
         if machine.hasLostTail { machine.isSpoiled = true }
         if !machine.isSpoiled {
             throw Violation(.recovery, "node \(machine.id) does not start after a crash: \(error)")
@@ -159,7 +159,7 @@ extension Simulation {
         statistics.refusedStarts += 1
     }
 
-    /// The machine or only its process goes down.
+    /// Crashes the process, or the whole machine if `losesPower` is set.
     func crash(_ machine: Machine, mode: SimulatedDisk.CrashMode, losesPower: Bool) throws(Violation) {
         guard machine.isUp else { return }
         note("node \(machine.id) crashes\(losesPower ? " with its machine" : "")")
@@ -176,7 +176,7 @@ extension Simulation {
         machine.effects.removeAll()
         machine.inbox.removeAll()
         if losesPower {
-            // What a run has read from the page cache, it has promised to nobody before it speaks.
+            // An incarnation that has sent nothing yet has made no promise about what it read from the page cache.
             if !machine.disk.unsynced.isEmpty, !machine.inside.hasSpoken { machine.inside.durable = (.zero, .zero) }
             machine.disk.dropCache()
         } else if options.cachesWrites, machine.random.chance(1, in: 2) {
@@ -190,7 +190,7 @@ extension Simulation {
 
     // MARK: turns
 
-    /// Makes sure that the node takes a turn at `wanted` or as soon afterwards as it can.
+    /// Schedules a turn at `wanted`, or as soon afterwards as the node is free.
     func requestTurn(_ machine: Machine, at wanted: Instant) {
         let at = max(wanted, max(machine.busyUntil, machine.pausedUntil))
         if let scheduled = machine.turnAt, scheduled <= at { return }
@@ -198,7 +198,7 @@ extension Simulation {
         queue.schedule(.turn(machine: machine.index), at: at)
     }
 
-    /// Something happened that the node is to hear of.
+    /// Adds an input to the node's inbox and schedules a turn.
     func post(_ input: Machine.Input, to machine: Machine) {
         guard machine.isUp else { return }
         machine.inbox.append(input)
@@ -217,12 +217,12 @@ extension Simulation {
         swap(&inputs, &machine.inbox)
         if inputs.count > 2, options.coincidesOneIn > 0, machine.random.chance(1, in: 3) { interleave(&inputs, machine) }
         try noteRestlessness(machine, hasInput: !inputs.isEmpty)
-        // Sometimes a turn ends before everything at hand was taken.
+        // Sometimes a turn ends before it has handled all available input.
         machine.inside.noteTurn(at: now.instant, committed: committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
         wakeSpuriously(machine)
         tellRoom(machine, node, now)
-        // Then what it says to clients may be no news of the log, but an answer.
+        // If so, output to blocked clients and subscribers may be a direct reply, not the result of a committed entry.
         let isAsked =
             options.promptness != nil
             && inputs.contains { if case .bytes(let link, _, _) = $0 { link.use != .any } else { false } }
@@ -242,7 +242,7 @@ extension Simulation {
         if maySpring, armed.isArmed(.halfDoneChange) || exile != nil, machine.isUp { try calmIfDue(node.raft) }
     }
 
-    /// What came from different sockets and the disk while the node was busy, it hears of in any order; what came from one, in its own.
+    /// Reorders the input that arrived while the node was busy. Input from the same socket or disk keeps its order.
     private func interleave(_ inputs: inout [Machine.Input], _ machine: Machine) {
         var sources: [(source: Int, inputs: [Machine.Input])] = []
         for input in inputs {
@@ -257,7 +257,7 @@ extension Simulation {
         inputs = sources.flatMap(\.inputs)
     }
 
-    /// Says now and then what the disk has left, as `Server` does.
+    /// Periodically reports free disk space and memory to the node, as `Server` does.
     private func tellRoom(_ machine: Machine, _ node: Node, _ now: Now) {
         if time < machine.roomToldAt { return }
         machine.roomToldAt = time + .milliseconds(250)
@@ -316,7 +316,7 @@ extension Simulation {
         return id
     }
 
-    /// Hands bytes to the node, in one piece or in several.
+    /// Passes bytes to the node, in one or several chunks.
     private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
         received(link, side: 1 - side, bytes.count)
         if let peer = link.machines[1 - side] { machine.inside.heardAt[peer] = now.instant }
@@ -342,10 +342,10 @@ extension Simulation {
 
     // MARK: deadlines
 
-    /// A node whose deadline has always just passed would keep a real processor busy for nothing.
+    /// Detects busy looping: a node whose deadline has always just expired would waste a real CPU.
     private func noteRestlessness(_ machine: Machine, hasInput: Bool) throws(Violation) {
         machine.restlessTurns = hasInput ? 0 : machine.restlessTurns + 1
-        // One that encodes its state a few bytes at a time takes many turns for it, and then no more.
+        // A node that encodes its state a few bytes at a time legitimately needs many turns.
         let most = options.stateFiles.idleTurnBytes < 1_000 ? 20_000 : 2_000
         if machine.restlessTurns > most, machine.disk.isBusy == false {
             let span = time - machine.restlessSince
@@ -363,7 +363,7 @@ extension Simulation {
         if machine.restlessTurns == 0 { machine.restlessSince = time }
     }
 
-    /// Schedules a look at the node when its deadline comes.
+    /// Schedules a wake-up at the node's next deadline.
     func scheduleWake(_ machine: Machine) {
         guard let node = machine.node else { return }
         let deadline = node.nextDeadline
@@ -386,7 +386,7 @@ extension Simulation {
 
     // MARK: effects
 
-    /// Does what the node asked for, in the contract's order.
+    /// Executes the node's effects in the order that the driver contract requires.
     func carryOut(_ machine: Machine) throws(Violation) {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
@@ -406,7 +406,8 @@ extension Simulation {
         for (id, afterOutput) in effects.closeClients {
             try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
         }
-        // Those that had another reason, too, are no excuse for later ones. A strict snapshot may hold them back.
+        // Catch up with the node's count, so that connections closed for two reasons cannot excuse later closes. An open strict
+        // snapshot may still delay some closes.
         if let node = machine.node, node.openSnapshots.isEmpty, !effects.closeClients.isEmpty {
             machine.closedForUnknown = node.clientsClosedForUnknown
         }
@@ -423,11 +424,11 @@ extension Simulation {
         }
     }
 
-    /// The process has ended by its own decision.
+    /// The process has exited by itself.
     private func ended(_ machine: Machine, _ code: Int32) throws(Violation) {
         note("node \(machine.id) exits with \(code)")
         let isRenumbered = machine.hasForgotten && machine.node?.endsForNewRun == true
-        // It could not even write down that it runs.
+        // The disk was too full even to record the new incarnation.
         let lacksRoom = code == Node.diskFailed && machine.lackedRoomIn == machine.run
         if code != 0 && !machine.isSpoiled && !isRenumbered && !lacksRoom {
             throw Violation(.recovery, "node \(machine.id) gives up on a disk that is whole")
@@ -471,7 +472,7 @@ extension Simulation {
     }
 
     func diskDone(_ machine: Machine, run: UInt64, number: UInt64) throws(Violation) {
-        // An operation that a recovered disk hurried up has two such events.
+        // An operation that was rescheduled when its disk recovered has two completion events.
         guard machine.run == run, machine.isUp, machine.disk.isDue(number: number, at: time) else { return }
         if case .diskCompletion(number) = machine.trap, maySpring {
             _ = try machine.disk.complete(number: number)

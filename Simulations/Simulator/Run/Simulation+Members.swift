@@ -3,19 +3,19 @@ import Consensus
 import Node
 import Storage
 
-/// Who is in the cluster, by the newest change that any node took for committed.
+/// The cluster's membership, according to the newest change that any node considered committed.
 struct Membership {
     var configuration: Configuration
     var index = LogIndex.zero
-    /// A term that the change was not committed after.
+    /// The change was committed in this term or earlier.
     var term = Term.zero
-    /// The members after each entry that a node was seen at.
+    /// The configuration at each applied index that was observed.
     var applied: [LogIndex: Configuration] = [:]
 }
 
-/// Machines that come and go while the rest goes on: an operator asks for it at random moments.
+/// Membership changes, which a simulated operator requests at random times during the run.
 extension Simulation {
-    /// Asks the leader for a node more, or for one less.
+    /// Asks the leader to add or remove a node.
     func changeMembers() {
         guard options.changesMembers,
             let client = clients.first(where: { if case .operator = $0.role { true } else { false } }),
@@ -24,7 +24,7 @@ extension Simulation {
         let members = membership.configuration.members.filter { $0 != exile?.machine.id }
         if members.isEmpty { return }
         let isRoom = machines.count < options.machinesMax && members.count < 7
-        // During an exile the members are replaced.
+        // While a deposed leader is down (`FaultKind.exileLeader`), replace the members that it knows.
         let old = members.filter { exile?.known.contains($0) ?? false }
         if isRoom && (members.count == 1 || old == members || faultRandom.chance(1, in: 2)) {
             operatorPlan.plan(memberCommand: [
@@ -37,7 +37,8 @@ extension Simulation {
         connect(client, to: (leader() ?? machines.first(where: \.isUp))?.index)
     }
 
-    /// Asks a new leader for a change before it has committed anything, through a connection that it has: a new one would wait for its login.
+    /// Asks a new leader for a change before it has committed anything. Uses an existing connection, because a new one would wait
+    /// for its login to be confirmed.
     func rushChange(at machine: Machine) {
         guard options.rushesChanges, maySpring, exile == nil, faultRandom.chance(1, in: 3) else { return }
         let words = ["KV.MEMBER", "REMOVE", "\(faultRandom.choice(of: membership.configuration.members))"]
@@ -57,7 +58,7 @@ extension Simulation {
         try strike(machine, restartAfter: .milliseconds(3_000))
     }
 
-    /// Takes note of a change that a node takes for committed, and starts who is new.
+    /// Records a change that a node considers committed, and starts any new members.
     func observeMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
         guard options.changesMembers, raft.commitIndex > membership.index else { return }
         let certain = raft.configuration(at: raft.commitIndex)
@@ -79,7 +80,7 @@ extension Simulation {
         }
     }
 
-    /// Whoever was removed is never elected again.
+    /// A removed node must never be elected again.
     func judgeRemoved(_ machine: Machine, _ raft: Raft) throws(Violation) {
         if wasRemoved(machine), raft.term > membership.term {
             throw Violation(
@@ -92,7 +93,8 @@ extension Simulation {
         membership.configuration.newestID >= machine.id && !membership.configuration.members.contains(machine.id)
     }
 
-    /// Who was removed hears of it from the members that its log or its start names. Where none of those is left, its operator has to end it.
+    /// Stops removed nodes that cannot learn of their removal, as an operator would. A node learns of it only from members in its
+    /// log or its startup options, and all of those may be gone.
     func endStrays() throws(Violation) {
         for machine in machines where wasRemoved(machine) {
             guard let raft = machine.node?.raft else { continue }
@@ -106,7 +108,7 @@ extension Simulation {
         }
     }
 
-    /// Whether everybody is there who is to be, and nobody else.
+    /// Whether all members are running and all removed nodes have stopped.
     var everybodyIsBack: Bool {
         machines.allSatisfy { machine in
             if machine.isGone { return true }

@@ -3,7 +3,8 @@ import Database
 import Node
 
 extension RunOptions {
-    /// About one run in seven has memory limits. It has only clients whose checkers hold when writes are refused and keys are evicted.
+    /// About one run in seven has memory limits. It has only clients whose checkers still hold when writes are refused and keys
+    /// are evicted.
     mutating func drawMemoryLimits() {
         var random = RandomGenerator(seed: seed ^ 0x6D65_6D6F_7279)
         guard promptness == nil, random.chance(1, in: 6) else { return }
@@ -15,15 +16,16 @@ extension RunOptions {
         // The keys of the workers have no TTL, so only the allkeys policies would evict them.
         evictionPolicies = EvictionPolicy.allCases.filter { $0 == .noEviction || $0.isVolatile }
         if random.chance(1, in: 3) { (evictionPolicies, clientCount) = (EvictionPolicy.allCases, 0) }
-        // Another cluster's workers would find the limits set.
+        // The workers of a cluster restored from this run would inherit the limits.
         continuesFromCuts = false
     }
 }
 
-/// Memory limits that move around the size of the data, so that refusals and evictions start and stop all the time. Replica digests show
-/// whether all nodes decide alike, the history whether a refused write had an effect, and `Node.leftover` whether eviction finishes.
+/// Memory limits that move around the size of the data, so that refusals and evictions start and stop all the time. Replica
+/// digests show whether all nodes decide alike, the history shows whether a refused write had an effect, and `Node.leftover`
+/// shows whether eviction finishes.
 extension Simulation {
-    /// Tells a node how much memory it has, as `Server` does. Nodes differ, and all have plenty once the faults have healed.
+    /// Reports available memory to a node, as `Server` does. Nodes differ, and all have plenty once the faults have healed.
     func reportMemory(_ machine: Machine, _ node: Node, _ now: Now) {
         if options.evictionPolicies.isEmpty { return }
         let percent: Int = phase == .safety ? machine.random.choice(of: [110, 140, 200, 100_000, 100_000]) : 100_000
@@ -32,7 +34,7 @@ extension Simulation {
         node.handle(.memory(sample), now: now, into: &machine.effects)
     }
 
-    /// What a cache sends, and now and then a new limit and policy.
+    /// The commands of a cache workload, occasionally with a new limit and policy.
     func cacheCommands(_ client: Client) -> [[String]] {
         if options.evictionPolicies.isEmpty { return [] }
         var commands: [[String]] = []

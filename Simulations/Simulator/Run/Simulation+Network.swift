@@ -1,11 +1,11 @@
 import Base
 import Node
 
-/// The network: connections, what is on its way on them, and how they end.
+/// The simulated network: opening connections, data in flight, and closing.
 extension Simulation {
     // MARK: sending
 
-    /// Sends what a node has for a connection, as far as the stream takes it.
+    /// Sends as much of a node's output for a connection as the stream accepts.
     func flush(_ link: Link, _ machine: Machine) {
         for side in 0...1 where link.ends[side].machine == machine.index && link.machines[side] == machine.index {
             flush(link, side: side, machine)
@@ -22,7 +22,7 @@ extension Simulation {
         guard let buffer, !buffer.isEmpty else { return finishClosing(link, machine) }
         var room = link.capacity - link.pipes[side].inFlight
         if room <= 0 { return }
-        // A socket may take less than it has room for; then it is writable again at once.
+        // A socket may accept less than it has space for. It is then writable again at once.
         let isPartial = machine.random.chance(1, in: 32)
         if isPartial { room = 1 + machine.random.index(below: room) }
         let count = min(room, buffer.count)
@@ -31,14 +31,14 @@ extension Simulation {
         noteDeparture(link, side: side)
         if link.use == .waits && side == 1 { noteGiven(bytes, on: link) }
         transmit(bytes, on: link, from: side)
-        // What is sent to a client that is gone takes no room.
+        // Data for a client that has disconnected takes no buffer space.
         let isDropped = link.machines[0] == nil && link.ends[0].isGone
         if (isPartial || isDropped) && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
         if link.awaitedPlace != nil { tellIfLeft(link, buffer, machine) }
         finishClosing(link, machine)
     }
 
-    /// Has the node told when a client's output has left up to a place, which may be now.
+    /// Notifies the node once a client's output has been sent up to the offset `place`, which may be immediately.
     func awaitOutput(_ link: Link, through place: Int, _ machine: Machine) {
         guard case .server(_, _, let id) = link.ends[1], let buffer = machine.node?.output(of: id) else { return }
         link.awaitedPlace = place
@@ -51,7 +51,7 @@ extension Simulation {
         post(.outputLeft(link), to: machine)
     }
 
-    /// Puts bytes on their way. What goes to nobody is lost.
+    /// Sends bytes. They are dropped if the receiver has closed its end.
     func transmit(_ bytes: [UInt8], on link: Link, from side: Int) {
         if link.pipes[side].endsAt != nil || link.ends[1 - side].isGone || bytes.isEmpty { return }
         link.pipes[side].send(bytes, due: time + delay(of: link) + lateness(of: link, from: side))
@@ -60,7 +60,7 @@ extension Simulation {
 
     func delay(of link: Link) -> Nanoseconds {
         var delay = link.delay.rawValue * 3 / 4 + networkRandom.next(below: link.delay.rawValue / 2 + 1)
-        // What a client with a name has not got is sent again for the last 50 ms before its end is noticed.
+        // Subscribers get no long delays: a named subscriber is resent only the last 50 ms before its disconnect was detected.
         if networkRandom.chance(1, in: options.lateOneIn), link.use != .listens {
             delay *= 1 + networkRandom.next(below: options.lateFactor)
         }
@@ -98,13 +98,13 @@ extension Simulation {
             received(link, side: side, bytes.count)
             try receive(bytes, clients[client])
         case .gone:
-            // A sender that waits for room learns of the end by its next try, as it would by a reset.
+            // A sender that waits for buffer space learns of the close on its next write, as with a TCP reset.
             received(link, side: side, bytes.count)
         }
         if links[number] != nil { scheduleArrival(link, side: side) }
     }
 
-    /// Puts bytes into a node's receive buffer, sometimes together with the ones before.
+    /// Puts bytes into a node's receive buffer, sometimes merged with the previous chunk.
     private func deliver(_ bytes: [UInt8], on link: Link, to side: Int, _ machine: Machine) {
         if case .bytes(let last, let lastSide, let earlier) = machine.inbox.last, last === link, lastSide == side,
             machine.random.chance(1, in: 2)
@@ -115,14 +115,14 @@ extension Simulation {
         post(.bytes(link, side: side, bytes), to: machine)
     }
 
-    /// The receiver has taken bytes that `side` sent: there is room for more.
+    /// The receiver has read bytes that `side` sent, which frees buffer space.
     func received(_ link: Link, side: Int, _ count: Int) {
         let wasFull = link.pipes[side].inFlight >= link.capacity
         link.pipes[side].received(count)
         if wasFull, let sender = link.ends[side].machine { post(.writable(link, side: side), to: machines[sender]) }
     }
 
-    /// A side learns that its connection is over.
+    /// One side learns that its connection has closed.
     func noticeEnd(_ number: Int, side: Int) throws(Violation) {
         guard let link = links[number] else { return }
         switch link.ends[side] {
@@ -170,7 +170,7 @@ extension Simulation {
         guard target.isUp, !faultRandom.chance(1, in: 200) else {
             return post(.peerDialFailed(to: target.id, reason: "connection refused"), to: machine)
         }
-        // The nodes give the connection its numbers when they take the news in.
+        // The link ids are assigned when the nodes handle these inputs (`adopt`).
         let link = open([
             .peer(machine: machine.index, run: machine.run, id: PeerLinkID(0)),
             .peer(machine: target.index, run: target.run, id: PeerLinkID(0)),
@@ -193,20 +193,20 @@ extension Simulation {
         forgetIfOver(link)
     }
 
-    /// What a side sent arrives up to some point; behind it the other side learns that the connection is over.
+    /// Ends one direction of a connection. The other side gets the data up to some point and then sees the close.
     func endStream(_ link: Link, from side: Int, loses: Bool) {
         if loses { link.pipes[side].cut(after: networkRandom.index(below: link.pipes[side].undelivered + 1)) }
         link.pipes[side].end(due: time + delay(of: link))
         scheduleArrival(link, side: side)
     }
 
-    /// A connection breaks: both sides lose what was on its way to them from some byte on.
+    /// Breaks a connection. Each side loses a random suffix of the data in flight to it.
     func reset(_ link: Link) {
         if link.pipes[0].endsAt != nil && link.pipes[1].endsAt != nil { return }
         note("connection \(link.number) breaks")
         for side in 0...1 {
             if isBlocked(link, side: side) {
-                // Nothing comes through, not even the news: the other side gives up by itself some time later.
+                // Not even the reset gets through the partition, so the other side times out later.
                 link.pipes[side].cut(after: 0)
                 link.pipes[side].end(due: time)
                 let after = networkRandom.duration(in: Nanoseconds(0)...Nanoseconds.milliseconds(400))
@@ -217,13 +217,13 @@ extension Simulation {
         }
     }
 
-    /// A process is gone, and with it its end of a connection.
+    /// Closes the end of a connection whose process has died.
     func abandon(_ link: Link, machine: Machine, losesPower: Bool) {
         for side in 0...1 where link.machines[side] == machine.index {
             if link.ends[side].isGone { continue }
             link.ends[side] = .gone
             if losesPower {
-                // A machine without power says nothing: the other side finds out when it gives up waiting.
+                // A machine without power sends nothing, so the other side finds out by timeout.
                 link.pipes[side].cut(after: faultRandom.index(below: link.pipes[side].undelivered + 1))
                 let after = networkRandom.exponential(mean: .milliseconds(150))
                 link.pipes[side].end(due: time + after)
@@ -235,7 +235,7 @@ extension Simulation {
         forgetIfOver(link)
     }
 
-    /// A node wants a client's connection closed.
+    /// Closes a client connection at the node's request, and checks that the node had a reason.
     func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
         if !(link.hasQuit && afterOutput) && !machine.isStopping && !wasRemoved(machine) && !isMeant(link, machine) {
@@ -250,8 +250,8 @@ extension Simulation {
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }
     }
 
-    /// Whether a node closes a connection so that its client knows what it missed: what was taken out for it went back, messages passed this node by
-    /// or the node is out of service, or its user is gone.
+    /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
+    /// missed messages or its node is out of service, or the client's user was deleted.
     private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
         if case .client(let index) = link.ends[0], case .juggler = clients[index].role { return !clients[index].waiting.isEmpty }
         return switch link.use {
@@ -261,7 +261,7 @@ extension Simulation {
         }
     }
 
-    /// Closes a connection that is to be closed after its output, once that has left.
+    /// Completes a deferred close once the remaining output has been sent.
     private func finishClosing(_ link: Link, _ machine: Machine) {
         guard link.closesAfterOutput, case .server(_, _, let id) = link.ends[1] else { return }
         if let buffer = machine.node?.output(of: id), !buffer.isEmpty { return }
@@ -271,20 +271,20 @@ extension Simulation {
     private func closeNow(_ link: Link, _ machine: Machine) {
         guard case .server = link.ends[1] else { return }
         endStream(link, from: 1, loses: false)
-        // The node hears of the end, whoever caused it.
+        // The node is notified of every close, including its own.
         machine.inbox.append(.closed(link, side: 1))
         requestTurn(machine, at: time)
     }
 
     // MARK: reading
 
-    /// A node stops or goes on reading from a client.
+    /// A node pauses or resumes reading from a client.
     func setReading(_ link: Link, enabled: Bool) {
         link.pipes[0].isHeld = !enabled
         if enabled { scheduleArrival(link, side: 0) }
     }
 
-    /// A client goes on reading.
+    /// A client resumes reading.
     func release(_ number: Int) {
         guard let link = links[number] else { return }
         link.pipes[1].isHeld = false

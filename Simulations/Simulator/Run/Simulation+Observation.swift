@@ -3,7 +3,7 @@ import Consensus
 import Database
 import Node
 
-/// What the checkers look at after every turn of a node.
+/// The checks that run after every turn of a node.
 extension Simulation {
     func observe(_ machine: Machine) throws(Violation) {
         guard let node = machine.node else { return }
@@ -27,7 +27,7 @@ extension Simulation {
         }
         if tracer != nil { traceExchanges(machine, node, raft) }
         try observeProgress(machine, raft)
-        // A bug behind a switch is there to prove one of the other checkers.
+        // The white-box checks are off with a planted bug, which is meant to test one of the other checkers.
         if options.planted == nil { try observeInside(machine, node, raft) }
         var leads = raft.role == .leader
         if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, sabotageNow() { leads = true }
@@ -42,7 +42,7 @@ extension Simulation {
             try compareLogs(machine, raft)
             noticeLeader(machine)
         } else if raft.lastTerm != machine.seen.lastTerm {
-            // Entries of one term follow each other: only where a term begins can logs part.
+            // Logs can diverge only where a term begins, so compare them only when the last term changes.
             try compareLogs(machine, raft)
         }
         (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
@@ -51,7 +51,7 @@ extension Simulation {
             try demand { () throws(InvariantViolation) in
                 try committed.commits(
                     machine.id, in: raft.term, after: machine.seen.commitIndex, through: raft.commitIndex, log: raft)
-                // What a start has applied at once, or a state file has brought, is not in memory.
+                // Entries that were applied at startup or came in a state file are not in memory.
                 let first = max(machine.seen.commitIndex.next, raft.firstCachedIndex)
                 if first > raft.commitIndex { return }
                 for entry in raft.entries(from: first, through: raft.commitIndex) ?? [] {
@@ -81,7 +81,7 @@ extension Simulation {
         if plot != nil { try advancePlot(machine) }
     }
 
-    /// Tells what one node has done to another in this turn: the arrows of a `Timeline`.
+    /// Traces the votes, state files and overwritten entries of this turn. They become the arrows of a `Timeline`.
     private func traceExchanges(_ machine: Machine, _ node: Node, _ raft: Raft) {
         let state = HardState(term: raft.term, vote: raft.vote)
         let last = (term: raft.lastTerm, index: raft.lastIndex)
@@ -98,7 +98,7 @@ extension Simulation {
         }
     }
 
-    /// What must hold between members; `Consensus` has the checkers, for its own tests as well.
+    /// Runs one of the cross-node checkers that `Consensus` provides and also uses in its own tests.
     private func demand(_ body: () throws(InvariantViolation) -> Void) throws(Violation) {
         do throws(InvariantViolation) { try body() } catch { throw Violation(error) }
     }
@@ -128,7 +128,7 @@ extension Simulation {
         if node.machine.appliedIndex.rawValue % 64 == 0, digest != node.machine.digest() {
             throw Violation(.stateDigest, "a key of node \(machine.id) has changed, and its version has not")
         }
-        // On one node: the others stay on the paths that are taken while nobody looks on.
+        // Audit only one node, so that the others keep using the code paths for keys without observers.
         if machine.index == min(1, options.nodeCount - 1),
             let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases)
         {
@@ -142,7 +142,7 @@ extension Simulation {
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
     }
 
-    /// Compares a node's log with everybody else's above what is committed (below, `committed` compares).
+    /// Compares a node's uncommitted log with those of all other nodes. `committed` checks the committed part.
     private func compareLogs(_ machine: Machine, _ raft: Raft) throws(Violation) {
         for other in machines where other !== machine {
             guard let otherRaft = other.node?.raft else { continue }

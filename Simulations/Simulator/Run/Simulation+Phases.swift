@@ -2,7 +2,7 @@ import Base
 import Consensus
 import Node
 
-/// From the safety phase to the end.
+/// The phases of a run, from fault injection to the final checks.
 extension Simulation {
     private static let lookEvery = Nanoseconds.milliseconds(20)
 
@@ -15,12 +15,12 @@ extension Simulation {
             for client in clients { client.putsBefore = work?.puts ?? 0 }
         case .answering:
             if clients.allSatisfy(\.isRetired) { enter(.silent) }
-            // A client that insists on an answer may have come to a removed node that nobody is left to tell.
+            // A client without a timeout may be waiting at a removed node that cannot learn of its removal.
             if phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) { try endStrays() }
             try lookForForgotten()
         case .silent:
             try endStrays()
-            // A node that was asked to stop just before the healing may take until now to stop, and then some to start again.
+            // A node that was asked to stop just before the healing may still be stopping or restarting.
             if time >= expiries.lastEnd + expirySlack && everybodyIsBack {
                 for machine in machines where machine.isUp {
                     connect(addClient(.auditor(machine: machine.index), isPatient: true))
@@ -42,10 +42,10 @@ extension Simulation {
         phases.enter(next, at: time)
     }
 
-    /// Wall clocks agree from the healing on; they were apart before.
+    /// A margin for expiry. Wall clocks agree after the healing, but differed before it.
     private var expirySlack: Nanoseconds { .milliseconds(200) }
 
-    /// Ends everything that fails.
+    /// Heals all faults.
     private func heal() throws(Violation) {
         hunt = nil
         plot = nil
@@ -53,8 +53,8 @@ extension Simulation {
         networkSlowness = 1
         healPartition()
         if options.planted == .deafNode, machines.count > 1 { partition.blockInput(of: machines.count - 1) }
-        // Whoever sets the clocks right sets them to the latest that any showed: time in the log does not go back, and would
-        // stand still until then.
+        // Set all clocks to the latest time that any of them showed. The log's time never goes back, so it would otherwise stand
+        // still until the clocks caught up.
         let latest = max(latestWallOffset, machines.map(\.clock.wallOffset).max() ?? 0)
         for machine in machines {
             machine.clock.wallOffset = latest
@@ -64,7 +64,7 @@ extension Simulation {
             (machine.disk.speed.lateReadsOneIn, machine.disk.speed.failedReadsOneIn) = (0, 0)
             machine.startsToFail = 0
             machine.pausedUntil = time
-            // A loop that writes by itself goes on with its disk.
+            // An event loop that is blocked on an inline write resumes when its disk recovers.
             machine.busyUntil = min(machine.busyUntil, time)
             if machine.isUp {
                 requestTurn(machine, at: time)
@@ -77,15 +77,15 @@ extension Simulation {
         for client in clients { if case .operator = client.role { client.isRetired = true } }
     }
 
-    /// Nothing moves any more, or it moves in circles. A node that is far behind may take long to catch up where batches are tiny
-    /// and disks slow, so the bound is on the time without any progress.
+    /// Whether the run is deadlocked or livelocked. A lagging node may take long to catch up with tiny batches and slow disks, so
+    /// the main bound is on the time without any progress.
     private var isStuck: Bool {
         let applied = machines.reduce(UInt64(history.answered)) { $0 + $1.seen.appliedIndex.rawValue }
         phases.note(progress: applied, at: time)
         return phases.hasStalled(for: options.stallBound, at: time) || phases.hasLasted(options.phaseBound, at: time)
     }
 
-    /// All nodes have applied the same log.
+    /// Whether all nodes have applied the same log and have nothing left to do.
     private func isSettled() throws(Violation) -> Bool {
         let nodes = machines.compactMap(\.node)
         guard let first = nodes.first else { return true }
@@ -94,7 +94,7 @@ extension Simulation {
         for node in nodes {
             let other = node.raft
             if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
-            // A key that was set by a command of unknown outcome may have begun its time late; but it must end by itself.
+            // A command with an unknown outcome may have set a TTL late, but the key must still expire.
             if !initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
                 unsettled = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a time to live"
                 return false
@@ -135,9 +135,9 @@ extension Simulation {
         return Violation(.liveness, "\(phase) does not end: " + reasons.joined(separator: "; "))
     }
 
-    // MARK: the end
+    // MARK: final checks
 
-    /// Checks what the clients saw, when all is over.
+    /// Checks the client histories at the end of the run.
     func checkHistory() throws(Violation) {
         check(phase == .over, "a run is judged at its end")
         for key in 0..<keys.count {

@@ -1,38 +1,38 @@
 import Base
 import Consensus
 
-/// A misfortune that needs several steps at the right moments, which chance alone would hit too rarely. It watches the nodes,
-/// as an enemy would who sees everything.
+/// A scripted fault scenario: several steps at exact moments, which random faults would hit too rarely. It inspects the nodes'
+/// state to time its steps.
 enum Plot {
-    /// The paper's Figure 8: an entry reaches a majority in the term after next, and its leader dies before it has copied
-    /// anything of its own term.
+    /// Figure 8 of the Raft paper: an entry reaches a quorum two terms later, and the leader crashes before it has replicated an
+    /// entry of its own term.
     case figure8(Figure8)
-    /// Two candidates of one term that do not hear each other, and a voter between them that goes down with its vote.
+    /// Two candidates in the same term cannot reach each other, and a voter that reaches both crashes just after voting.
     case doubleVote(DoubleVote)
-    /// A follower comes back with less than it acknowledged, while all others are there to tell it so.
+    /// A follower restarts without data that it acknowledged, while all its peers are up to detect this.
     case loss(Loss)
-    /// An entry is committed by two of three; one of them forgets it, the other goes down, and the third never had it.
+    /// Two of three nodes commit an entry. One of them loses it, the other goes down, and the third never had it.
     case forgottenCopy(ForgottenCopy)
 
     struct Figure8 {
         enum Stage {
-            /// The first leader is alone and takes in entries.
+            /// The first leader is isolated and appends entries.
             case gathering
             /// Waits for the second leader.
             case second
-            /// The second leader is alone, too, and writes the first entry of its term.
+            /// The second leader is isolated too, and writes the first entry of its term.
             case writing
-            /// The first one is back, and is to lead again.
+            /// The first leader is reconnected and must be elected again.
             case returning
-            /// It copies what it gathered; when a majority has that, it dies.
+            /// It replicates its old entries, and crashes once a quorum has them.
             case copying
-            /// The second one may come back and lead.
+            /// The second leader may reconnect and be elected.
             case aftermath
         }
         var stage = Stage.gathering
         var until: Instant
         let first: Int
-        /// The last entry that the first leader gathered.
+        /// The last entry that the first leader appended while isolated.
         var gathered = LogIndex.zero
         var gatheredTerm = Term.zero
         var second: Int?
@@ -42,14 +42,14 @@ enum Plot {
         var until: Instant
         /// The voter.
         let voter: Int
-        /// The term in which it went down with its vote last.
+        /// The last term in which it crashed after voting.
         var term = Term.zero
         var crashesLeft = 3
     }
 }
 
 extension Simulation {
-    /// Begins a plot unless one is under way.
+    /// Starts a scripted scenario unless one is in progress.
     func plot(_ kind: FaultKind) throws(Violation) {
         guard plot == nil, machines.count >= 3 else { return }
         if kind == .olderDisk || kind == .lostTail { return try plotLoss(kind) }
@@ -69,7 +69,7 @@ extension Simulation {
         }
     }
 
-    /// Takes the plot further after a turn of `machine`.
+    /// Advances the scenario after a turn of `machine`.
     func advancePlot(_ machine: Machine) throws(Violation) {
         switch plot {
         case .figure8(let plot):
@@ -101,7 +101,7 @@ extension Simulation {
         switch plot.stage {
         case .gathering:
             guard machine.index == plot.first else { return }
-            // Only entries of its own that nobody else can have are of use.
+            // Wait for durable entries of its own term that no other node can have.
             guard raft.lastIndex > raft.commitIndex, raft.durableIndex == raft.lastIndex, raft.lastTerm == raft.term else {
                 return
             }
@@ -117,7 +117,7 @@ extension Simulation {
             guard machine.index == plot.second, raft.durableIndex == raft.lastIndex, let second = plot.second else { return }
             plot.stage = .returning
             separate([second])
-            // Where the others are a majority without the first one, one of them must go.
+            // If the others are a quorum without the first leader, crash one of them.
             if machines.count > 3, let other = machines.first(where: { $0.isUp && $0.index != plot.first && $0.index != second })
             {
                 try strike(other, mode: .any, losesPower: false, restartAfter: .milliseconds(1_500))
@@ -133,7 +133,7 @@ extension Simulation {
             }
             guard copies > machines.count / 2, let first = machines[plot.first].node else { return }
             guard first.raft.role == .leader else { return endPlot() }
-            // The acknowledgement is on its way, and the next entry will be.
+            // Crash it at about the time when the acknowledgement arrives and the next entry is sent.
             let after = Nanoseconds(options.delay.upperBound.rawValue * (1 + faultRandom.next(below: 16)) / 8)
             queue.schedule(.sever(machine: plot.first, run: machines[plot.first].run), at: time + after)
             plot.stage = .aftermath
@@ -145,7 +145,7 @@ extension Simulation {
         self.plot = .figure8(plot)
     }
 
-    /// A machine loses its power, and nothing that it sent last arrives. Nil: it stays down.
+    /// Cuts a machine's power and drops its peer data in flight. If `span` is nil, it stays down.
     func sever(_ machine: Machine, restartAfter span: Nanoseconds?) throws(Violation) {
         guard machine.isUp else { return }
         cutOff(machine.index)
@@ -153,13 +153,13 @@ extension Simulation {
         if let span { scheduleRestart(machine, after: span) }
     }
 
-    /// The end of a plot's leader, and whoever was kept apart is back.
+    /// Crashes the scenario's leader and heals the partition.
     func endReign(_ machine: Machine) throws(Violation) {
         if phase == .safety { try sever(machine, restartAfter: .milliseconds(1_500)) }
         healPartition()
     }
 
-    /// Each of these machines hears nobody and is heard by nobody; what it sent and has not arrived is lost.
+    /// Isolates each of these machines, and drops the data in flight on their peer connections.
     func separate(_ alone: [Int]) {
         var fresh = [[Bool]](repeating: [Bool](repeating: false, count: machines.count), count: machines.count)
         for one in alone {
@@ -173,7 +173,7 @@ extension Simulation {
         rescheduleArrivals()
     }
 
-    /// Breaks all of a machine's connections to its peers, with everything that is on its way.
+    /// Breaks all of a machine's peer connections and drops all data in flight.
     private func cutOff(_ machine: Int) {
         for case let link? in links where link.machines[0] != nil && link.machines.contains(machine) {
             for side in 0...1 { link.pipes[side].cut(after: 0) }
@@ -198,7 +198,7 @@ extension Simulation {
         if plot.crashesLeft == 0 { queue.schedule(.heal(partition: partition.generation), at: time + .milliseconds(300)) }
     }
 
-    /// Two halves that do not hear each other, and one machine between them that hears both.
+    /// Partitions the cluster into two halves, and one machine that reaches both.
     private func standBetween(_ middle: Int) {
         var others = Array(machines.indices)
         others.removeAll { $0 == middle }

@@ -1,6 +1,6 @@
 import Base
 
-/// What the clients make of the replies.
+/// How clients handle and check replies.
 extension Simulation {
     func receive(_ bytes: [UInt8], _ client: Client) throws(Violation) {
         trace.add(UInt64(client.index))
@@ -41,7 +41,8 @@ extension Simulation {
         guard let expectation = client.waiting.popFirst() else {
             throw Violation(.reply, "client \(client.index) gets a reply that it did not ask for: \(reply)")
         }
-        // A script that waits seconds for a majority's order has its node refuse even what needs no leader, as Redis does.
+        // While a script waits for seconds on a quorum to let it continue, its node answers BUSY even to commands that need no
+        // leader, as Redis does.
         var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is running") }
         switch expectation {
         case .echo where isBusy, .pong where isBusy: break
@@ -52,7 +53,7 @@ extension Simulation {
                 throw Violation(.reply, "client \(client.index) sent ECHO \(abbreviated(token)) and gets \(reply)")
             }
         case .setup:
-            // CLIENT TRACKING needs a login, and that a leader (docs/internals/access.md).
+            // CLIENT TRACKING needs a confirmed login, which needs a leader (docs/internals/access.md).
             if case .keeper = client.role, isRefusal(reply) { return hangUp(client) }
             if case .juggler = client.role, isRefusal(reply) { return hangUp(client) }
             if case .error = reply { throw Violation(.reply, "client \(client.index) is greeted with \(reply)") }
@@ -71,7 +72,7 @@ extension Simulation {
             if reply == .null { try judgeGone(number, sentAt: sentAt, client) }
         case .lifetime(let number, let sentAt, let elections):
             if isRefusal(reply) { return }
-            // Another leader has another clock.
+            // A different leader uses a different clock.
             let isOneClock = phase == .safety && wallSlack != nil && elections == statistics.elections
             try expiries.lifetime(number, reply, sentAt: sentAt, at: time, clock: isOneClock ? elections : nil)
         case .drawn(let words): try noteDrawn(reply, words)
@@ -83,7 +84,7 @@ extension Simulation {
             for reply in replies { try noteDrawn(reply, [Array("EXEC".utf8)]) }
         case .selfCheck:
             if case .error(let text) = reply, String(decoding: text, as: UTF8.self).hasSuffix(SimulatedDisk.readError) { return }
-            // Here the node has found what the run planted.
+            // The node has detected a corruption that the simulator injected.
             if reply.isError("ERR Error trying to load the log: the state it gives differs"),
                 let machine = client.link?.machines[1],
                 divergence.affected.contains(machines[machine].id)
@@ -95,7 +96,7 @@ extension Simulation {
             if reply != .ok && !isRefusal(reply) && !reply.isError("ERR another ") && !reply.isError("ERR a state file ")
                 && !isRotten && !reply.isError("ERR Error trying to save the state")
             {
-                // An error is the node's finding; anything else was not meant for this question.
+                // An error means that the node found a mismatch. Any other reply belongs to a different command.
                 guard case .error = reply else { throw Violation(.reply, "DEBUG RELOAD is answered with \(reply)") }
                 throw Violation(.stateDigest, "a node's log gives another state than it has: \(reply)")
             }
@@ -130,7 +131,7 @@ extension Simulation {
         }
     }
 
-    /// What a drawn command did, the replicas' digests tell. Its reply must be one, and the command must be known.
+    /// Checks only that a generated command is known and gets a valid reply. The replica digests check its effect.
     private func noteDrawn(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
         note("drawn: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if isRefusal(reply) { return }
@@ -139,22 +140,22 @@ extension Simulation {
         if case .error = reply { statistics.drawnErrors += 1 }
     }
 
-    /// How much wall clocks may differ; nil when somebody sets them.
+    /// How much wall clocks may differ; nil if they jump in this run.
     var wallSlack: Nanoseconds? {
         if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }
         return .microseconds(options.wallOffsetMax)
     }
 
-    /// Whether a command, or a whole transaction, was certainly not carried out.
+    /// Whether the reply means that the command, or the whole transaction, was definitely not executed.
     func isRefusal(_ reply: Reply) -> Bool {
         guard reply.isError else { return false }
         let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
-        // Nothing else is wrong with what clients queue.
+        // Clients queue only valid commands, so a refusal is the only possible cause.
         if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
         return reasons.contains { reply.isError($0) || reply.isError("EXECABORT Transaction discarded because of: \($0)") }
     }
 
-    /// A command of the history is answered.
+    /// Records the reply to an operation in the history.
     private func end(_ number: Int, _ reply: Reply, _ client: Client) throws(Violation) {
         if isRefusal(reply) { return history.end(number, .refused, at: time) }
         if case .error = reply, !reply.isError("WRONGTYPE "), !reply.isError("ERR value is not an integer"),
@@ -174,7 +175,7 @@ extension Simulation {
         if armed.isArmed(.reply), phase == .safety { try strikeAtReply() }
     }
 
-    /// All that the client sent is answered.
+    /// Schedules the client's next batch once all its commands have replies.
     private func answered(_ client: Client) {
         if phase != .safety {
             client.batchesSinceHeal += 1
@@ -182,14 +183,14 @@ extension Simulation {
         }
         switch client.role {
         case .worker:
-            // Now and then a burst without a pause.
+            // Sometimes send the next batch without a pause.
             let pause = client.random.chance(1, in: 3) ? Nanoseconds(1) : client.random.exponential(mean: options.thinkTime)
             schedule(client, after: pause)
         case .expiry: schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .scanner: schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .generator, .producer: schedule(client, after: client.random.exponential(mean: options.thinkTime))
         case .banker, .publisher, .keeper:
-            // All that they leave in the state counts in every digest.
+            // Keep these clients slow: everything that they store makes every digest more expensive.
             schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
         case .guest:
             if client.random.chance(1, in: 12) { hangUp(client) }
@@ -198,7 +199,7 @@ extension Simulation {
         case .consumer, .juggler: schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .operator: hangUp(client)
         case .snapshots:
-            // Mostly another node's turn.
+            // Usually reconnect, so that another node takes the next snapshot.
             if client.random.chance(2, in: 3) { hangUp(client) }
             schedule(client, after: client.random.exponential(mean: options.snapshotInterval))
         case .auditor, .lastSnapshot: client.isRetired = true
@@ -206,29 +207,29 @@ extension Simulation {
         }
     }
 
-    /// Whether a client has no more to do. Who puts elements in does so as long as anybody waits.
+    /// Whether a client may stop. A producer continues while any consumer is active.
     private func mayRetire(_ client: Client) -> Bool {
         switch client.role {
         case .producer: clients.allSatisfy { if case .consumer = $0.role { $0.isRetired } else { true } }
         case .banker: client.bank.isIdle
-        // Its node may have refused it until now, as it was being given its state.
+        // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
         case .listener: client.listenerName == nil || !client.listening.isEmpty
         default: true
         }
     }
 
-    /// Whether an error planted in the world shows here: now and then, after the run has got going.
+    /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.
     func sabotageNow() -> Bool {
         sabotageState.chances += 1
         return sabotageState.chances > 10 && sabotageState.chances % 7 == 0
     }
 }
 
-/// What planted errors need to remember.
+/// The state of the bugs planted in the simulated world.
 struct SabotageState {
     var chances = 0
     /// The last reply to a read of each key.
     var lastRead: [Int: Reply] = [:]
-    /// Clients and the numbers of messages that they have got too early.
+    /// Pairs of a client and the number of a message that it received too early.
     var early: Set<[Int]> = []
 }

@@ -1,14 +1,14 @@
 import Base
 
-/// The client that scans while it changes what it scans.
+/// The client that scans a collection while changing it.
 extension Simulation {
-    /// Its database, in which nobody else is.
+    /// Its database, which no other client uses.
     static let scannedDatabase = 3
 
     func buildScanner() {
         guard options.scans else { return }
         var random = RandomGenerator(seed: options.seed ^ Simulation.scanSeed)
-        // A run of the same seed may have come before this one: the log's time tells them apart.
+        // This run may continue an earlier run with the same seed. The log's time keeps their key names distinct.
         let name = "scan\(options.seed)" + (beginning.map { "@\($0.wall.microseconds)" } ?? "")
         scan = ScanRecord(
             place: random.choice(of: ScanRecord.Place.allCases), name: name, sizeMax: random.choice(of: [8, 100, 400, 1000]))
@@ -17,7 +17,7 @@ extension Simulation {
 
     private static let scanSeed: UInt64 = 0x7363_616E
 
-    /// Some changes, and one page among them.
+    /// Sends a few changes, with one scan call among them.
     func sendScan(_ client: Client, _ send: ([[UInt8]], Client.Expectation) -> Void) {
         guard var record = scan else { return }
         let changes = client.random.index(below: 3)
@@ -41,7 +41,7 @@ extension Simulation {
         scan = record
     }
 
-    /// An answer that is no refusal.
+    /// Handles a reply that is not a refusal.
     func takeScan(_ expectation: Client.Expectation, _ reply: Reply) throws(Violation) {
         switch expectation {
         case .scanPage(let sentAt): try takePage(reply, sentAt: sentAt)

@@ -4,9 +4,9 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// Distributed snapshots: who asks for them, and what the oracle is told.
+/// Distributed snapshots: the clients that request them, and the events reported to `CutOracle`.
 extension Simulation {
-    /// Tells the oracle what happened on a machine's channels in the turn that ends.
+    /// Reports this turn's channel events to the oracle.
     func observeChannels(_ machine: Machine) throws(Violation) {
         guard let node = machine.node, node.channelEvents?.isEmpty == false, var events = node.channelEvents.take() else {
             return
@@ -42,14 +42,15 @@ extension Simulation {
             case .ended: break
             }
         }
-        // A run has forgotten the snapshots before it: who depends on it unknowingly may record one of those.
+        // A new incarnation has forgotten earlier snapshots. A node that depends on it without knowing could still record for one
+        // of those.
         for (other, run) in zip(machines, cuts.runs[machine.index])
         where other !== machine && node.newestRun(of: other.id).rawValue < run {
             throw Violation(.cut, "node \(machine.id) depends on run \(run) of node \(other.id), and has not heard of it")
         }
     }
 
-    /// Reads a part back from the disk, now and then: it must be whole, and what its node said of it.
+    /// Reads a sample of the parts back from disk. Each must be intact and match what its node reported.
     private func readPartBack(_ id: SnapshotID, _ machine: Machine) throws(Violation) {
         if !fileSampler.samplesPart() { return }
         let part: SnapshotPart
@@ -61,7 +62,8 @@ extension Simulation {
         try cuts.finds(part, machine.index)
     }
 
-    /// A part that a manifest names. Nil where it may be gone: the disk has rotted, the node keeps later ones, or it needed the space.
+    /// Reads a part that a manifest lists. Returns nil if it may legitimately be gone: the disk is damaged, newer parts replaced
+    /// it, or the node needed the space.
     func reportedPart(_ id: SnapshotID, of machine: Machine) throws(Violation) -> SnapshotPartFile? {
         if machine.isSpoiled || machine.hasLostFiles { return nil }
         if machine.disk.files[SnapshotFile.part(id).name] == nil {
@@ -75,7 +77,7 @@ extension Simulation {
         }
     }
 
-    /// Whatever happened: what a manifest names can be fetched, until later ones take its place.
+    /// Checks that every part in a manifest can be read until newer parts replace it.
     func judgeParts() throws(Violation) {
         for (id, machine) in cuts.named { _ = try reportedPart(id, of: machines[machine]) }
     }
@@ -95,9 +97,9 @@ extension Simulation {
         return link.machines.firstIndex(of: machine.index).map { (link, $0) }
     }
 
-    /// Bytes for a client leave a node.
+    /// Called when a node sends bytes to a client.
     func noteDeparture(_ link: Link, side: Int) {
-        // A connection that is closed behind its replies has older ones, which are not held.
+        // A connection that closes after its output has only older replies, which a snapshot does not hold back.
         guard options.takesSnapshots, case .server(let machine, _, _) = link.ends[side], !link.closesAfterOutput else { return }
         cuts.replies(machine)
     }
@@ -110,7 +112,7 @@ extension Simulation {
         send(words)
     }
 
-    /// Asks for the last snapshot, when nothing fails any more: it must be complete.
+    /// Requests the final snapshot after all faults have healed. It must be complete.
     func askForLastSnapshot() {
         guard options.takesSnapshots else { return }
         finalSnapshot.noteRequest(at: time)
@@ -125,28 +127,29 @@ extension Simulation {
             if case .lastSnapshot = client.role { finalSnapshot.noteAccepted(SnapshotID(id)) }
             return
         case .error where reply.isError("ERR 8 snapshots are open already"): return
-        // A script waits for its next order for as long as there is no majority.
+        // A suspended script cannot continue while there is no quorum.
         case .error where reply.isError("BUSY a script is running"): return
-        // A node that gets its state back does not know the users yet.
+        // A resyncing node does not know the users yet.
         case .error where reply.isError("LOADING this node lost data"): return
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")
     }
 
-    /// Whether no snapshot is open on any node. The last one must be complete then, unless a node is out for good.
+    /// Whether no snapshot is open on any node. The final one must then be complete, unless a node is permanently down.
     func snapshotsAreOver() throws(Violation) -> Bool {
         guard options.takesSnapshots else { return true }
         for machine in machines { if let node = machine.node, !node.openSnapshots.isEmpty { return false } }
         guard let lastSnapshot = finalSnapshot.id else {
-            // Too many were open when it was asked for.
+            // The request was refused, for example because too many snapshots were open.
             if finalSnapshot.isRetryDue(at: time) { askForLastSnapshot() }
             return false
         }
         guard let outcome = cuts.outcomes[lastSnapshot] else { return false }
         let expected = machines.allSatisfy { $0.isUp || $0.isGone } ? SnapshotOutcome.complete : .partial
         if outcome == expected { return true }
-        // A node that was back only just has not met all others, and a state file on its way may be more than a channel's limit.
+        // Retry: a node that has just restarted may not be connected to all peers, and a state file transfer may exceed a
+        // channel's recording limit.
         if finalSnapshot.hasAttemptsLeft {
             if finalSnapshot.isRetryDue(at: time) { askForLastSnapshot() }
             return false

@@ -1,41 +1,41 @@
 import Base
 
-/// What a reply to a client that streams belongs to.
+/// The step that a reply to a streaming client belongs to.
 enum StreamStep {
-    /// Its own counter goes up by one.
+    /// The client increments its own counter.
     case increment
     /// It reads its own counter.
     case own
-    /// It reads another one's, which somebody has seen at `floor` before.
+    /// It reads another client's counter, which some client has already seen at `floor`.
     case other(Int, floor: Int64)
 }
 
-/// What a client that streams knows of its counter, which nobody else changes.
+/// What a streaming client knows about its counter, which no other client changes.
 struct StreamState {
-    /// Its last value that a reply showed.
+    /// The last value that a reply showed.
     var value: Int64 = 0
-    /// Increments that were sent on connections that broke: each may be carried out once, at any time, or never.
+    /// Increments sent on connections that broke. Each may be executed once, at any time, or never.
     var loose: Int64 = 0
-    /// Increments that were ever sent.
+    /// The total number of increments sent.
     var sent: Int64 = 0
     /// The highest value that any client has seen.
     var seen: Int64 = 0
-    /// It only reads for a while: behind a write that waits, no read could see anything old.
+    /// Whether the client only reads for now. A read queued after a pending write could never be stale.
     var onlyReads = false
 }
 
-/// Clients that send on without waiting for replies, as libraries do that share one connection between threads. The replies of a connection must be
-/// what one command after the other gives; and nobody reads a counter lower than it was seen before the reading began.
+/// Streaming clients send without waiting for replies, like libraries that share one connection between threads. A connection's
+/// replies must match sequential execution, and no read may return less than any client saw before the read was sent.
 extension Simulation {
     private func counter(_ client: Int) -> String { "\(ownName("stream")).\(client)" }
 
     func buildStreamers() { for _ in 0..<options.streamerCount { addClient(.streamer, isPatient: true) } }
 
-    /// The timer of such a client: it sends the next commands, whatever is still unanswered.
+    /// Handles a streaming client's timer: sends the next commands even if earlier ones have no reply yet.
     func streamOn(_ client: Client, _ link: Link) {
         if client.isRetired { return }
         if phase != .safety {
-            // From now on like all others, so that it can be seen to get its answers.
+            // After the healing it waits for replies like other clients, so that the liveness check applies to it.
             if client.waiting.isEmpty { sendBatch(client, link) } else { scheduleStream(client) }
         } else if client.waiting.count < options.streamAhead {
             sendBatch(client, link)

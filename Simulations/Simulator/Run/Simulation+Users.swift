@@ -1,14 +1,15 @@
 import Base
 
-/// A user that is made once and shut out once: whenever a command of unknown outcome takes effect, it undoes nothing that was acknowledged.
+/// An ACL user that is created once and revoked once. So a command with an unknown outcome cannot undo an acknowledged one,
+/// however late it takes effect.
 struct Pass {
     enum Stage { case granting, granted, revoking, revoked }
 
-    /// How it is shut out: a rule of ACL SETUSER, or ACL DELUSER.
+    /// How the user is revoked: by a rule of ACL SETUSER, or by ACL DELUSER.
     enum Revocation: String, CaseIterable {
         case off, resetpass, resetkeys, nocommands, deletion
 
-        /// Whether it also reaches who has logged in before.
+        /// Whether the revocation also affects connections that are already logged in.
         var reachesConnections: Bool { self != .off && self != .resetpass }
     }
 
@@ -18,24 +19,26 @@ struct Pass {
     var mayBeDeleted = false
 }
 
-/// What a reply to the warden or to a guest belongs to. Passes go by number; a stage is that of the moment of sending.
+/// The step that a reply to the warden or a guest belongs to. Users are identified by number, and a stage is the one at the time
+/// of sending.
 enum UserStep {
     case change(Int, to: Pass.Stage)
     case login(Int, Pass.Stage)
     case access(Pass.Stage?)
 }
 
-/// What a guest knows of its connection.
+/// The login state of a guest's connection.
 struct Visit {
-    /// The pass that it has sent last.
+    /// The user in its most recent AUTH.
     var shown: Int?
-    /// The stage of that pass when it was sent; nil where it was not taken.
+    /// That user's stage when AUTH was sent; nil if the login failed.
     var admitted: Pass.Stage?
 }
 
-/// A warden makes users and shuts them out, and guests log in as them at any node. What was acknowledged holds everywhere at once.
+/// ACL checks. One client (the warden) creates and revokes users, and other clients (guests) log in as them at any node. An
+/// acknowledged change must be in effect on every node.
 extension Simulation {
-    /// So many of the newest passes are in use; older users are deleted.
+    /// The number of most recent users that are in use. Older ones are deleted.
     private static let passesInUse = 3
 
     private func userName(_ pass: Int) -> String { "\(ownName("user")).\(pass)" }
@@ -78,7 +81,7 @@ extension Simulation {
         note("client \(client.index): \(step) → \(reply), at node \((client.link?.machines[1] ?? -1) + 1)")
         switch step {
         case .change(let pass, let stage):
-            // A new cluster has users from the entry on that raises its version.
+            // A new cluster supports users only after the entry that raises its cluster version.
             if isRefusal(reply) || stage == .granted && reply.isError("ERR this command can be used when all nodes") { return }
             if reply.isError { throw Violation(.reply, "a change of \(userName(pass)) is answered with \(reply)") }
             passes[pass].stage = stage

@@ -2,12 +2,13 @@ import Base
 import Database
 import Node
 
-/// Clients that put elements in, and clients that wait for them.
+/// Producers that push elements, and consumers that block on them.
 extension Simulation {
-    /// The database of clients that wait, and of those whose transactions are judged.
+    /// The database that the stateful and streaming clients use.
     static let sharedDatabase = 4
 
-    /// Begins the names of a run's keys there. A run of the same seed may have come before this one: the log's time tells them apart.
+    /// A key prefix that is unique to this run. The run may continue an earlier one with the same seed, so the prefix includes
+    /// the log's time.
     func ownName(_ what: String) -> String { "\(what)\(options.seed)" + (beginning.map { "@\($0.wall.microseconds)" } ?? "") }
 
     func buildWorkers() {
@@ -17,7 +18,7 @@ extension Simulation {
         for index in 0..<options.consumerCount { addClient(.consumer, isPatient: index % 2 == 0) }
     }
 
-    // MARK: putting in
+    // MARK: producing
 
     func sendPuts(_ client: Client, _ send: (String, Client.Expectation) -> Void) {
         guard var record = work else { return }
@@ -25,7 +26,7 @@ extension Simulation {
         for _ in 0..<1 + client.random.index(below: 3) {
             switch client.random.index(below: 12) {
             case 0:
-                // Comes and goes within one transaction: nobody may see it.
+                // Push and pop in one transaction: no other client may see the element.
                 let numbers = record.putting(1, .list, at: time)
                 let key = record.places[client.random.index(below: 2)].key
                 send("MULTI", .queued)
@@ -76,9 +77,9 @@ extension Simulation {
         if areNone { work?.without(numbers) } else { work?.put(numbers) }
     }
 
-    // MARK: waiting
+    // MARK: blocking
 
-    /// What every connection of a client that waits sends first.
+    /// Creates the consumer groups at the start of each consumer connection.
     func sendGroups(_ send: (String, Client.Expectation) -> Void) {
         for place in work?.places ?? [] where place.kind == .stream { send("XGROUP CREATE \(place.key) g 0 MKSTREAM", .any) }
     }
@@ -91,7 +92,7 @@ extension Simulation {
             let (command, source) = drawTake(client, record, milliseconds)
             note("client \(client.index) asks: \(command)")
             send(command, .take(milliseconds: milliseconds, sentAt: time, source: source))
-            // What stands behind it waits as well.
+            // A command pipelined after a blocking one must wait too.
             if client.random.chance(1, in: 4) {
                 let token = client.nextToken()
                 send("ECHO \(token)", .echo(Array(token.utf8)))
@@ -99,7 +100,7 @@ extension Simulation {
         }
     }
 
-    /// A command that waits; and the place that it moves an element from, if it does.
+    /// Draws a blocking command. For a move, also returns the index of the source key.
     private func drawTake(_ client: Client, _ record: WorkRecord, _ milliseconds: Int) -> (command: String, source: Int?) {
         let first = client.random.index(below: record.places.count)
         let kind = record.places[first].kind
@@ -134,7 +135,7 @@ extension Simulation {
         }
     }
 
-    /// What a client reads. Whether it may have it, was judged when it left its node.
+    /// Checks the reply that a consumer reads. Its elements were already checked when the node sent them (`noteGiven`).
     func takeTaken(_ milliseconds: Int, sentAt: Instant, _ reply: Reply) throws(Violation) {
         switch reply {
         case .null:
@@ -150,9 +151,9 @@ extension Simulation {
         }
     }
 
-    // MARK: what leaves the nodes
+    // MARK: deliveries
 
-    /// Bytes for a client that waits leave its node: the elements in whole replies are given.
+    /// Called when a node sends bytes to a consumer. The elements in complete replies count as delivered.
     func noteGiven(_ bytes: [UInt8], on link: Link) {
         guard let machine = link.machines[1], case .server(_, let run, _) = link.ends[1] else { return }
         bytes.withView { link.departed.append($0) }
@@ -162,7 +163,7 @@ extension Simulation {
             let place = reply == .null ? nil : source ?? work?.place(in: reply)
             judgeOvertaking(link, servedFrom: place)
             link.served = place
-            // What is moved is still there.
+            // A moved element is still in a list.
             if source != nil { continue }
             if let place, work?.places[place].kind != .stream, !hasHandover(to: link, at: machines[machine]) {
                 work?.fail("a reply for connection \(link.number) counts as handed over before it has left node \(machine + 1)")
@@ -174,15 +175,16 @@ extension Simulation {
         }
     }
 
-    /// Whether what was taken out for a client would go back if it went now, by the state of its node.
+    /// Whether the node's state has a pending delivery for the client, which would be put back if the client disconnected now.
     private func hasHandover(to link: Link, at machine: Machine) -> Bool {
         guard let node = machine.node, case .server(_, _, let id) = link.ends[1] else { return true }
         return node.machine.hasHandover(
             to: ClientReference(owner: machine.id, incarnation: node.incarnation, connection: id.rawValue))
     }
 
-    /// While a reply is held for a snapshot, the command behind it may wait and leave its line for a timeout. So a client has overtaken when
-    /// none of the commands that it sent together has ended without an element.
+    /// Checks that a client was not served ahead of its place in the queue. While a reply is held for a snapshot, the next
+    /// command may block and time out, which looks the same. So the check fails only if no command of the batch ended without an
+    /// element.
     private func judgeOvertaking(_ link: Link, servedFrom place: Int?) {
         guard let place else {
             (link.overtook, link.suspected) = ([], nil)
@@ -198,12 +200,12 @@ extension Simulation {
         "connection \(link.number) got an element of place \(place), for which somebody had waited longer"
     }
 
-    /// A node's run ends: what it gave last may go back, unless the cluster knows that it was given.
+    /// Called when an incarnation ends. Its last deliveries may be put back, unless the cluster has recorded them as delivered.
     func noteEndOfRun(_ machine: Machine) {
         guard work != nil, let node = machine.node,
             let furthest = machines.compactMap(\.node).max(by: { $0.machine.appliedIndex < $1.machine.appliedIndex })
         else { return }
-        // It may be in the middle of the next entry, where a script stands still.
+        // Prefer this node on a tie: it may be in the middle of the next entry, in a suspended script.
         let newest = furthest.machine.appliedIndex > node.machine.appliedIndex ? furthest : node
         work?.runEnds(machine: machine.index, run: machine.run) { number in
             guard let index = machine.connections.firstIndex(where: { $0.number == number }) else { return false }
@@ -212,12 +214,12 @@ extension Simulation {
         }
     }
 
-    // MARK: the lines
+    // MARK: wait queues
 
-    /// Looks at who waits, after a node has applied something.
+    /// Checks the queues of blocked clients after a node has applied entries.
     func observeWaiting(_ machine: Machine, _ node: Node) throws(Violation) {
         guard let record = work else { return }
-        // A node that stops has told the others that its clients are gone.
+        // A node that is stopping has already told the cluster that its clients are gone.
         if !machine.isStopping, let forgotten = node.forgottenClient {
             let link = machine.connections[Int(forgotten.rawValue) - 1]
             throw Violation(.liveness, "connection \(link.number) waits at node \(machine.id), whose state does not know of it")
@@ -239,7 +241,7 @@ extension Simulation {
         let overtakers = waitingOrder.look(machine.index, run: machine.run, appliedIndex: node.machine.appliedIndex, lines) {
             node.machine.isWaiting($0)
         }
-        // Within one entry, too, a node may have been away and come back.
+        // A node may have been declared absent and returned within a single entry.
         if !overtakers.isEmpty && mayTellOfAbsence(node) { return }
         for (line, client) in overtakers where client.owner == machine.id && client.incarnation == node.incarnation {
             let (place, link) = (places[line], machine.connections[Int(client.connection) - 1])
@@ -251,21 +253,21 @@ extension Simulation {
         }
     }
 
-    /// Whether the entry that a node has applied last says that another node was absent, or is not at hand.
+    /// Whether the last applied entry declares a node absent. Also true if the entry is not in memory.
     private func mayTellOfAbsence(_ node: Node) -> Bool {
         let index = node.machine.appliedIndex
         guard let entry = node.raft.entries(from: index, through: index)?.first else { return true }
-        // Five words, how long each is, and the first of them (`CommandBatch.appendItem`).
+        // The encoded item: five arguments, their lengths, and the first argument (`CommandBatch.appendItem`).
         let notice = [5, 1, 8, 8, 8, 8, Notice.nodeAbsent.rawValue]
         return entry.payload.indices.contains { entry.payload[$0...].starts(with: notice) }
     }
 
-    /// After everything has healed nobody waits for long while elements are put in. There are few places, and few who wait.
+    /// After the healing, no consumer may stay blocked during many pushes, because there are only a few keys and consumers.
     func lookForForgotten() throws(Violation) {
         guard let puts = work?.puts, let newest = machines.compactMap({ $0.node?.machine.appliedIndex }).max() else { return }
         for client in clients where !client.waiting.isEmpty {
             guard case .consumer = client.role else { continue }
-            // A node that is behind can't tell its clients what they got, and those of one that stops have left their lines.
+            // A lagging node cannot reply to its clients yet, and the clients of a stopping node have left their queues.
             if let machine = client.link?.machines[1], let node = machines[machine].node,
                 node.machine.appliedIndex.rawValue + 10 < newest.rawValue || machines[machine].isStopping
             {
@@ -279,9 +281,9 @@ extension Simulation {
         }
     }
 
-    // MARK: the end
+    // MARK: final checks
 
-    /// Whether nobody waits, and nothing is on its way to anybody.
+    /// Whether no client is blocked and no delivery is pending.
     var workIsOver: Bool {
         if work == nil { return true }
         for node in machines.compactMap(\.node) {

@@ -4,24 +4,25 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// One run of one seed: a cluster of whole nodes in a simulated world, its clients, its misfortunes and its checkers.
+/// One run of one seed: a cluster of real `Node`s in a simulated world, with clients, faults and checkers.
 ///
-/// Everything happens in `run`, one event after the other. The topics are in files of their own: machines and turns,
-/// observation, network, clients, faults, phases.
+/// `run` processes one event after another. The extensions in this folder cover machines and turns, checks, the network, clients,
+/// faults and phases.
 package final class Simulation {
     package let options: RunOptions
-    /// Gets a line for each event when set.
+    /// If set, receives a trace line for each event.
     package var tracer: ((String) -> Void)?
 
     var randomness: Randomness
     var queue = EventQueue<Event>()
-    /// The simulation's time.
+    /// The current simulated time.
     var time = Instant(nanoseconds: 1_000_000_000)
     var trace: TraceHash
     var statistics = RunStatistics()
-    /// Events of this run itself, without those of its continuations.
+    /// The number of events in this run, excluding the clusters started from its snapshots.
     var steps: UInt64 = 0
-    /// The step at which each situation was first met, in the order of `Situation.takeMet`; nil where no fault could follow.
+    /// The step at which each coverage mark was first reached, in the order of `Situation.takeMet`; nil if no fault could strike
+    /// then.
     package internal(set) var moments: [UInt64?] = []
 
     // The world.
@@ -39,26 +40,26 @@ package final class Simulation {
     var clients: [Client] = []
     var history = History()
     var expiries = ExpiryRecord()
-    /// What the client that scans knows, in runs that have one.
+    /// The scan checker, in runs with a scanning client.
     var scan: ScanRecord?
-    /// What is known of the elements that clients wait for, in runs that have such clients.
+    /// The delivery checker, in runs with blocking consumers.
     var work: WorkRecord?
     var waitingOrder: WaitingOrder
-    /// What is known of messages, in runs with clients that listen.
+    /// The pub/sub checker, in runs with subscribers.
     var channels: ListeningRecord?
-    /// The users that were made, in runs with guests.
+    /// The ACL users that were created (`Simulation+Users`).
     var passes: [Pass] = []
     var oncePops = OncePops()
     var keys: KeySpace
     var connectionCount = 0
 
-    // What came before the run, if anything did.
+    // The state that the run starts from; nil for empty disks.
     let beginning: Beginning?
     var initial: InitialState
-    /// Who looks at the state when that is decided.
+    /// Called with the initial state once it is known (`openIfDecided`).
     var atOpening: ((StateReader) -> Void)?
 
-    // Clusters that go on from this run's snapshots (`Simulation+Continuations`).
+    // Plans the clusters that start from this run's snapshots (`Simulation+Continuations`).
     var continuations: ContinuationPlanner
 
     // Faults.
@@ -66,7 +67,8 @@ package final class Simulation {
     var hunt: Hunt?
     var plot: Plot?
     var armed = ArmedFaults()
-    /// Who stays down, and the members that it knows: until it is a majority with newer ones, or for three seconds.
+    /// The deposed leader of `FaultKind.exileLeader` and the members that it knows. It stays down until it forms a quorum with
+    /// newer members, or for three seconds.
     var exile: (machine: Machine, known: [NodeID])?
     var calm: Calm?
     /// The furthest ahead that any wall clock ever was, in microseconds.
@@ -78,7 +80,7 @@ package final class Simulation {
     var committed = CommittedLog()
     var contents = CommittedContents()
     var commitTimes = CommitTimes()
-    /// Commands that have asked for a state file.
+    /// The number of commands that have requested a state file.
     var savesAsked = 0
     var digests = StateDigests()
     var divergence: DivergenceRecord = DivergenceRecord()
@@ -89,12 +91,12 @@ package final class Simulation {
     // Phases.
     var phases: PhaseTracker
     var phase: Phase { phases.current }
-    /// Why the run was not settled when that was looked at last, where it is not plain from the logs.
+    /// Why the run had not settled at the last check, if the logs do not show the reason.
     var unsettled = ""
 
     /// Sets up the run that `options` describe.
     ///
-    /// - Parameter beginning: what the nodes find on their disks; by default nothing.
+    /// - Parameter beginning: the initial contents of the disks; by default they are empty.
     package init(_ options: RunOptions, from beginning: Beginning? = nil) {
         check(beginning.map { $0.nodeCount == options.nodeCount } ?? true, "a run has the nodes that it begins with")
         self.options = options
@@ -118,7 +120,7 @@ package final class Simulation {
         if !options.isScripted { buildClients() }
     }
 
-    /// Lets the run happen.
+    /// Runs the simulation to its end or to the first failed check.
     package func run() -> RunReport {
         var violation: Violation?
         let began = time
@@ -143,7 +145,7 @@ package final class Simulation {
             violation: violation, endedAt: time, statistics: finalStatistics())
     }
 
-    /// Sets everything going.
+    /// Starts the nodes and schedules the first events.
     func begin() throws(Violation) {
         if tracer != nil {
             for option in Mirror(reflecting: options).children { note("option \(option.label ?? ""): \(option.value)") }
@@ -156,7 +158,7 @@ package final class Simulation {
         queue.schedule(.phase, at: phases.endOfSafety)
     }
 
-    /// Lets the next event happen.
+    /// Processes the next event.
     func step() throws(Violation) {
         guard let next = queue.next() else { unreachable("something is always about to happen") }
         check(next.time >= time, "time does not go back")
@@ -214,7 +216,7 @@ package final class Simulation {
         }
     }
 
-    /// A node's state in a line.
+    /// A one-line description of a node's state.
     private func describe(_ machine: Machine) -> String {
         guard let raft = machine.node?.raft else { return "node \(machine.id) is down" }
         var text =
@@ -225,7 +227,7 @@ package final class Simulation {
         return text
     }
 
-    /// A line of the trace.
+    /// Adds a line to the trace.
     func note(_ line: @autoclosure () -> String) {
         if let tracer { tracer("\(seconds(time)) \(line())") }
     }

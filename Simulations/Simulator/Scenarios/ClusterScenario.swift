@@ -2,19 +2,21 @@ import Base
 import Consensus
 import Node
 
-/// Plays a short history of a whole cluster, command by command (`Simulations/Scenarios/cluster`). The ordinary checkers look on; every delay is the
-/// same, and nothing fails unasked.
+/// Plays a short scripted history of a whole cluster (`Simulations/Scenarios/cluster`). The usual checkers run, all delays are
+/// constant, and there are no random faults.
 ///
-/// Commands; nodes are numbered, or named by `elect`:
+/// The commands are listed below. Nodes are identified by number, or by the names given in `elect`.
 ///
-///     cluster COUNT [frame=BYTES] [cache=BYTES]
-///     elect NAME [OTHERS…]     until a node leads that did not when it was last asked, and all that are up follow it
-///     connect CLIENT at NODE   CLIENT WORDS…            a client sends a command, and does not wait
-///     run MILLISECONDS         time passes; what clients hear is shown, client by client
-///     until NODE has|wrote|applied       an entry that was not there when the last command was sent
-///     crash NODE               it loses power, and what it has sent and has not arrived is lost
-///     start NODE   isolate NODE…   heal   slow NODE FACTOR   pause NODE MILLISECONDS
-///     settle                   until all nodes that are up have applied the same log; then their states are compared
+/// - `cluster COUNT [frame=BYTES] [cache=BYTES]` creates the cluster.
+/// - `elect NAME [OTHERS…]` runs until there is a leader of a newer term and all running nodes that it reaches follow it.
+/// - `connect CLIENT at NODE` connects a client.
+/// - `CLIENT WORDS…` sends a command without waiting for the reply.
+/// - `run MILLISECONDS` advances time and shows each client's replies.
+/// - `until NODE has|wrote|applied` runs until the node has, has synced or has applied an entry that did not exist when the last
+///   command was sent.
+/// - `crash NODE` cuts the node's power and drops the data that it has in flight to its peers.
+/// - `start NODE`, `isolate NODE…`, `heal`, `slow NODE FACTOR` and `pause NODE MILLISECONDS` control the other faults.
+/// - `settle` runs until all running nodes have applied the same log, then compares their states.
 package final class ClusterScenario {
     private var simulation: Simulation?
     private var output: [String] = []
@@ -23,14 +25,14 @@ package final class ClusterScenario {
     private var connected: Set<String> = []
     /// The newest term whose leader was shown.
     private var shownTerm = Term.zero
-    /// The last entry in any log when a command was sent last.
+    /// The highest index in any log when the last command was sent.
     private var mark = LogIndex.zero
-    /// The promise that was broken, if one was.
+    /// The check that failed, if any.
     package private(set) var violation: Violation?
 
     package init() {}
 
-    /// Carries a command out; what it did, line by line.
+    /// Executes a scenario command and returns its output lines.
     package func carryOut(_ words: [String]) -> [String] {
         output = []
         execute(words)
@@ -118,7 +120,7 @@ package final class ClusterScenario {
             guard let leader = simulation.leader(), leader.seen.term > shown, leader.node?.raft.canServe == true else {
                 return false
             }
-            // Those that nobody reaches need not follow.
+            // Nodes that the leader cannot reach need not follow it.
             return simulation.machines.allSatisfy { machine in
                 guard let raft = machine.node?.raft, !simulation.partition.blocks(from: leader.index, to: machine.index) else {
                     return true
@@ -163,7 +165,7 @@ package final class ClusterScenario {
         simulation.sendScripted(client)
     }
 
-    /// What clients heard since it was shown last.
+    /// Shows the replies that clients have received since the last call.
     private func show(_ simulation: Simulation) {
         for (name, client) in clients.sorted(by: { $0.key < $1.key }) {
             for reply in client.heard { output.append("\(name): \(reply)") }
@@ -176,7 +178,7 @@ package final class ClusterScenario {
         }
     }
 
-    // MARK: the end
+    // MARK: settling
 
     private func settle(_ simulation: Simulation) throws(Violation) {
         let isDone = try simulation.advance(by: .milliseconds(30_000)) {

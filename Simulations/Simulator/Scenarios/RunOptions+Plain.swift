@@ -4,7 +4,7 @@ import Node
 import Storage
 
 extension RunOptions {
-    /// A cluster in which nothing fails by itself and everything takes the same time, for scenarios.
+    /// The options for scenarios: no random faults, and constant latencies.
     static func plain(nodes: Int) -> RunOptions {
         var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000), isHarsh: false)
         options.isScripted = true
@@ -31,7 +31,7 @@ extension RunOptions {
         return options
     }
 
-    /// A cluster with the usual options in which nothing fails, and one client has something to say about once a second.
+    /// A cluster with default options and no faults, where one client sends a command about once a second.
     package static func quiet(seed: UInt64, nodes: Int, duration: Nanoseconds) -> RunOptions {
         var options = plain(nodes: nodes)
         for omission in Omission.all { omission.apply(&options) }
@@ -41,9 +41,9 @@ extension RunOptions {
     }
 }
 
-/// What a scenario needs of a run.
+/// The operations that a `ClusterScenario` needs.
 extension Simulation {
-    /// Lets things happen until `isDone`, for `span` at most. Returns whether it is.
+    /// Runs until `isDone` returns true, but at most for `span`. Returns the final result of `isDone`.
     func advance(by span: Nanoseconds, until isDone: () -> Bool) throws(Violation) -> Bool {
         let end = time + span
         while !isDone() {
@@ -56,7 +56,7 @@ extension Simulation {
         return true
     }
 
-    /// Sends what a scripted client has to say, once it is connected.
+    /// Sends a scripted client's queued commands, if it is connected.
     func sendScripted(_ client: Client) {
         guard let link = client.link, !client.script.isEmpty else { return }
         let buffer = ByteBuffer()
