@@ -75,7 +75,7 @@ let package = Package(
     ],
     traits: [
         .trait(
-            name: "Simulation", description: "For kvsim: counts rare situations, and has bugs in the code that can be planted."),
+            name: "Simulation", description: "For kvsim: counts coverage marks."),
         .trait(name: "TLS", description: "Encrypts connections of kvd and kvctl; needs OpenSSL 3."),
     ],
     targets: [
