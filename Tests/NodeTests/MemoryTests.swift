@@ -252,6 +252,16 @@ import Testing
         #expect((100_000...1_300_000).contains(ask("XREADGROUP GROUP g c STREAMS s >").utf8.count))
     }
 
+    @Test func pendingEntriesAreReturnedInPagesThatFit() {
+        let script = "for i = 1, 30 do redis.call('XADD', 's', i, 'f', string.rep('x', 100000)) end"
+        #expect(ask("XGROUP CREATE s g 0 MKSTREAM\r\nEVAL \"\(script)\" 0") == "+OK\r\n$-1\r\n")
+        #expect(ask("XREADGROUP GROUP g c STREAMS s >").utf8.count > 3_000_000)
+        limit(4)
+        #expect((100_000...1_300_000).contains(ask("XREADGROUP GROUP g c STREAMS s 0").utf8.count))
+        #expect(ask("XREADGROUP GROUP g c STREAMS s 29").contains("30-0"))
+        expectEqualReplicas()
+    }
+
     @Test func repliesThatWereReadDoNotCount() {
         limit(16)
         #expect(ask("SETRANGE k 2000000 x") == ":2000001\r\n")

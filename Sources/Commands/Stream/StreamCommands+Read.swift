@@ -185,9 +185,13 @@ extension StreamCommands {
         let begun = reply.beginArray()
         var written = 0
         guard let first = last.next else { return reply.end(begun, count: 0) }
+        // As with COUNT, a client continues after the last ID that it got.
+        var bytesLeft: Int = execution.budget.workBytes
         group.forEachOwned(consumer, from: first) { id in
+            bytesLeft -= 2 * MemoryBudget.overheadBytes
             if let entry = value.entries.find(id) {
                 reply.streamEntry(entry)
+                entry.forEachField { bytesLeft -= $0.estimatedBytes + $1.estimatedBytes }
                 if let old = group.pending(id) {
                     let new = StreamPending(
                         consumer: old.consumer, deliveryTime: now, deliveryCount: old.deliveryCount &+ 1)
@@ -199,7 +203,7 @@ extension StreamCommands {
                 reply.nullArray()
             }
             written += 1
-            return written < request.count
+            return written < request.count && bytesLeft > 0
         }
         reply.end(begun, count: written)
     }
