@@ -195,11 +195,11 @@ extension Simulation {
             "in the end there are")
         for client in clients {
             guard case .banker = client.role else { continue }
-            let didExecute = reader.ask("GET \(ordinals(client))", in: Simulation.sharedDatabase).wholeNumber ?? 0
-            if didExecute != client.bank.ordinal {
+            let executedCount = reader.ask("GET \(ordinals(client))", in: Simulation.sharedDatabase).wholeNumber ?? 0
+            if executedCount != client.bank.ordinal {
                 throw Violation(
                     .exactlyOnce,
-                    "client \(client.index) sent \(client.bank.ordinal) transactions, and \(didExecute) were carried out")
+                    "client \(client.index) sent \(client.bank.ordinal) transactions, and \(executedCount) were executed")
             }
         }
     }
