@@ -15,7 +15,7 @@ extension Configuration {
     ///
     /// - Parameter known: addresses for members that have none in this configuration.
     package func changed(by change: MembershipChange, known: [NodeID: String] = [:]) -> Configuration {
-        check(!isJoint, "one change at a time needs no joint configuration")
+        check(!isJoint, "a single-member change never starts from a joint configuration")
         var (voters, learners, newest) = (voters, learners, max(newestID, members[members.count - 1]))
         var addresses = known
         for (node, address) in zip(members, self.addresses) where !address.isEmpty { addresses[node] = address }
@@ -25,7 +25,7 @@ extension Configuration {
             learners.append(newest)
             addresses[newest] = address
         case .promote(let node):
-            check(learners.contains(node), "who learns can be given a vote")
+            check(learners.contains(node), "only a learner is promoted")
             learners.removeAll { $0 == node }
             voters.append(node)
         case .remove(let node):

@@ -35,7 +35,7 @@ package struct Configuration: Equatable, Sendable {
         check(!voters.isEmpty, "a group has a voter")
         check(members.count <= Self.membersMax, "a group has at most \(Self.membersMax) members")
         check(!learners.contains { voters.contains($0) || outgoing.contains($0) }, "a learner does not vote")
-        check(self.addresses.allSatisfy { $0.utf8.count <= Self.addressBytesMax }, "an address has a limited length")
+        check(self.addresses.allSatisfy { $0.utf8.count <= Self.addressBytesMax }, "addresses are within the length limit")
     }
 
     /// The address of `node`. Empty if it is unknown or `node` is not a member.

@@ -32,7 +32,7 @@ struct ConfigurationHistory: Sendable {
     }
 
     mutating func append(_ configuration: Configuration, at index: LogIndex) {
-        check(index > newest.index, "configurations come in the order of the log")
+        check(index > newest.index, "configurations are added in log order")
         items.append(.init(index: index, configuration: configuration))
     }
 

@@ -137,7 +137,7 @@ package struct Progress: Sendable {
             usualDelay = Nanoseconds((usualDelay.rawValue * 7 + delay.rawValue) / 8)
             inFlight.removeFirst(answered)
         }
-        check(nextIndex > matchIndex, "what is sent next lies after what is known to match")
+        check(nextIndex > matchIndex, "nextIndex is greater than matchIndex")
     }
 
     /// When the oldest append in flight becomes overdue: after a few times the peer's usual latency.

@@ -3,7 +3,7 @@ import Base
 /// The follower's side of replication (paper, Figure 2, AppendEntries).
 extension Raft {
     mutating func receiveAppend(_ append: Message.Append, from leader: NodeID) {
-        check(role == .follower && self.leader == leader, "appends come from the leader that is followed")
+        check(role == .follower && self.leader == leader, "appends come from the current leader")
         let last = LogIndex(append.previousIndex.rawValue + UInt64(append.entries.count))
         check(append.entries.last.map { $0.index == last } ?? true, "an append's entries follow its previous index")
         // Committed entries, including compacted ones, match every leader's log (Leader Completeness) and need no check.

@@ -77,7 +77,7 @@ extension Raft {
 
     /// Enters a newer term, or stays in this one, as a follower.
     mutating func becomeFollower(term: Term, leader: NodeID?) {
-        check(term >= self.term, "a term never goes back")
+        check(term >= self.term, "the term never decreases")
         let wasFollower = role == .follower
         become(.follower, leader: leader)
         if term > self.term {
@@ -137,7 +137,7 @@ extension Raft {
             pending.messages.append(
                 Message(from: options.id, to: peer, term: term.next, body: .preVoteRequest(request)))
         } else {
-            check(role == .candidate && vote == options.id, "a candidate has its own vote")
+            check(role == .candidate && vote == options.id, "a candidate voted for itself")
             promise(.voteRequest(request), to: peer, through: log.lastIndex)
         }
     }
@@ -186,7 +186,7 @@ extension Raft {
             return
         }
         check(vote == nil || vote == peer, "a member votes once in a term")
-        check(role == .follower || role == .preCandidate, "who has its own vote gives it to no other")
+        check(role == .follower || role == .preCandidate, "a candidate or leader never votes for another member")
         become(.follower, leader: leader)
         vote = peer
         urgency = 0
@@ -213,7 +213,8 @@ extension Raft {
     /// than the timeout could never elect a leader.
     private mutating func countLateVotes(_ votes: [NodeID]) {
         check(
-            role == .preCandidate && vote == options.id, "late votes are for a candidate that has only asked for pre-votes since")
+            role == .preCandidate && vote == options.id,
+            "late votes count only for a former candidate that is now a pre-candidate")
         votesSoFar = Configuration.sortedOnce(votes)
         guard configuration.isQuorum({ votes.contains($0) }) else { return }
         meets("electedByLateVotes")
@@ -263,7 +264,7 @@ extension Raft {
 
     /// Ends the leadership and fails the requests that depended on it.
     private mutating func endLeadership() {
-        check(role == .leader, "only a leadership ends")
+        check(role == .leader, "only a leader steps down")
         pending.becameLeader = false
         canServe = false
         transfer = nil

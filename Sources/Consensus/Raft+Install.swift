@@ -16,11 +16,11 @@ extension Raft {
 
     /// Discards the entries through `index`, which a durable state file covers.
     package mutating func compact(through index: LogIndex) {
-        check(index <= appliedIndex, "only what is applied is covered")
-        check(index <= durableIndex, "only what is durable is let go of")
+        check(index <= appliedIndex, "only applied entries are compacted")
+        check(index <= durableIndex, "only durable entries are compacted")
         guard index > log.baseIndex else { return }
         log.compact(through: index)
-        check(commitIndex >= log.baseIndex && handedIndex >= log.baseIndex, "what is let go of was committed")
+        check(commitIndex >= log.baseIndex && handedIndex >= log.baseIndex, "compacted entries were committed")
     }
 
     /// The caller has made a state file from the leader durable and loaded it. It holds the state after entry `index` of term
@@ -63,9 +63,11 @@ extension Raft {
                     configuration: configuration ?? self.configuration))
             followConfigurations()
         }
-        check(durableIndex <= writtenIndex && writtenIndex <= log.lastIndex, "what is durable is in the log")
-        check(log.baseIndex == index && log.baseTerm == entryTerm, "the log goes on behind what is installed")
-        check(durableIndex >= index, "what is installed is durable")
+        check(
+            durableIndex <= writtenIndex && writtenIndex <= log.lastIndex,
+            "durable entries are written, and written entries are in the log")
+        check(log.baseIndex == index && log.baseTerm == entryTerm, "the log's base is the installed state file")
+        check(durableIndex >= index, "the installed index is durable")
         acknowledgeInstall(through: index)
         return isKept ? .kept : .restarted
     }
@@ -78,7 +80,7 @@ extension Raft {
 
     /// The leader has compacted the entries that this member needs, and offers a state file.
     mutating func receiveInstall(_ index: LogIndex, _ entryTerm: Term, from leader: NodeID) {
-        check(role == .follower && self.leader == leader, "state files come from the leader that is followed")
+        check(role == .follower && self.leader == leader, "state files come from the current leader")
         // If this entry matches the leader's, all earlier ones match too and are committed. No transfer is needed.
         if log.term(at: index) == entryTerm { commit(through: index) }
         if index <= commitIndex {

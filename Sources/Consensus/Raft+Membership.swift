@@ -89,7 +89,7 @@ extension Raft {
 
     /// Promotes learners one at a time, each once it lags by less than an election timeout (thesis, section 4.2.1).
     mutating func promoteLearners() {
-        check(role == .leader, "only a leader changes the group")
+        check(role == .leader, "only a leader changes the membership")
         if configuration.learners.isEmpty { return }
         var caughtUp: NodeID?
         for position in progress.indices where configuration.learners.contains(progress[position].peer) {
@@ -109,7 +109,7 @@ extension Raft {
     /// Registers the configuration of an appended entry. Call `followConfigurations` afterwards.
     mutating func noteConfiguration(in entry: Entry) {
         guard let configuration = Configuration(payload: entry.payload) else {
-            unreachable("an entry that changes the group holds a configuration")
+            unreachable("a membership entry holds a configuration")
         }
         configurations.append(configuration, at: entry.index)
     }

@@ -29,7 +29,7 @@ extension Raft {
     /// The write `sequence` and all before it are durable.
     package mutating func persisted(_ sequence: UInt64, now: Now) {
         advance(now)
-        check(sequence <= lastSequence, "only a write that was handed out completes")
+        check(sequence <= lastSequence, "only an issued write completes")
         completeWrites(through: sequence)
     }
 
@@ -69,7 +69,7 @@ extension Raft {
 
     /// Releases a promised message.
     private mutating func release(_ message: Message) {
-        check(message.term == term && savedHardState.term == term, "a promise is of the term that was written")
+        check(message.term == term && savedHardState.term == term, "a message that waited for the disk has the persisted term")
         switch message.body {
         case .appendResponse(let response):
             guard case .accepted(let index) = response.outcome else { break }
@@ -81,7 +81,7 @@ extension Raft {
         default: break
         }
         if message.to == options.id {
-            check(message.body == .voteResponse(granted: true), "a member promises itself its vote only")
+            check(message.body == .voteResponse(granted: true), "the only message that a member sends itself is its vote")
             selfVoteIsDurable()
         } else {
             pending.messages.append(message)
@@ -93,7 +93,7 @@ extension Raft {
         let hardState = hardStateToSave
         let isHardStateNew = hardState != savedHardState
         guard isHardStateNew || writtenIndex < log.lastIndex else { return }
-        check(pending.persist == nil, "a drain has one write")
+        check(pending.persist == nil, "a drain issues at most one write")
         var entries: [Entry] = []
         if writtenIndex < log.lastIndex { entries = log.slice(from: writtenIndex.next, bytesMax: .max) }
         check(entries.last.map { $0.index == log.lastIndex } ?? true, "a write reaches the end of the log")
@@ -120,10 +120,10 @@ extension Raft {
         durableSequence = sequence
         var completed = 0
         while completed < writes.count, writes[completed].sequence <= sequence { completed += 1 }
-        check(completed > 0, "a write that completes was on its way")
+        check(completed > 0, "a completed write was in flight")
         let before = durableIndex
         durableIndex = max(durableIndex, writes[completed - 1].lastIndex)
-        check(durableIndex <= writtenIndex, "what is durable was written")
+        check(durableIndex <= writtenIndex, "durable entries were written")
         writes.removeFirst(completed)
 
         var kept = 0
@@ -140,7 +140,7 @@ extension Raft {
     /// Truncates the log and clamps the pending writes (see the example at the top of this file).
     mutating func cutLog(from index: LogIndex) {
         checkSafety(index > commitIndex, "a committed entry is never removed")
-        check(role == .follower, "only a follower's log is cut")
+        check(role == .follower, "only a follower's log is truncated")
         if durableIndex < writtenIndex, index <= writtenIndex { meets("logCutUnderWrites") }
         log.truncate(from: index)
         let last = log.lastIndex

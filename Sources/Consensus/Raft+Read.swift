@@ -51,7 +51,7 @@ extension Raft {
         }
         if !canServe, !reads.gathering.isEmpty { meets("readBeforeFirstCommit") }
         guard canServe, !reads.gathering.isEmpty else { return }
-        check(reads.flying.isEmpty, "a round that ended has no requests")
+        check(reads.flying.isEmpty, "a finished read round has no requests left")
         swap(&reads.flying, &reads.gathering)
         reads.round += 1
         reads.isFlying = true

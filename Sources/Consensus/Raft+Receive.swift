@@ -6,7 +6,7 @@ extension Raft {
     /// second leader in a term or a replaced committed entry, stops the process, because continuing would lose data.
     package mutating func receive(_ message: Message, now: Now, random: UInt64) {
         advance(now, random: random)
-        check(message.to == options.id, "a message reaches whom it is for")
+        check(message.to == options.id, "a message is addressed to this member")
         guard message.from != options.id, Self.isWellFormed(message) else { return }
         if case .standing(let isReturning) = message.body {
             if let position = position(of: message.from) { receiveStanding(isReturning: isReturning, from: position) }
@@ -30,7 +30,7 @@ extension Raft {
         case .appendResponse, .heartbeatResponse, .installStateFileResponse: receiveAsLeader(message)
         case .readIndexRequest(let id): receiveReadIndexRequest(id, from: message.from)
         case .readIndexResponse(let id, let index, let wall): receiveReadGrant(id, index: index, wall: wall)
-        case .standing: unreachable("a member's standing is no matter of terms")
+        case .standing: unreachable("resync messages are handled before the term check")
         }
     }
 
@@ -64,7 +64,7 @@ extension Raft {
 
     /// Adopts a message's newer term, if its kind allows that. Returns false if the message is to be ignored.
     private mutating func enter(_ message: Message) -> Bool {
-        check(message.term > term, "only a newer term is entered")
+        check(message.term > term, "the message has a newer term")
         switch message.body {
         case .preVoteRequest, .preVoteResponse(granted: true):
             // A pre-vote's term is only hypothetical.
@@ -77,7 +77,7 @@ extension Raft {
         default:
             becomeFollower(term: message.term, leader: nil)
         }
-        check(term == message.term, "the newer term was entered")
+        check(term == message.term, "the member adopted the message's term")
         return true
     }
 
@@ -113,7 +113,7 @@ extension Raft {
         case .timeoutNow:
             receiveTimeoutNow()
         default:
-            unreachable("an election message is received as one")
+            unreachable("only election messages reach this handler")
         }
     }
 
@@ -130,7 +130,7 @@ extension Raft {
         case .readmission(let index):
             receiveReadmission(index, from: message.from)
         default:
-            unreachable("a leader's message is received as one")
+            unreachable("only messages from a leader reach this handler")
         }
     }
 
@@ -145,7 +145,7 @@ extension Raft {
         case .installStateFileResponse(let index, let succeeded):
             receiveInstallResponse(index: index, succeeded: succeeded, from: position)
         default:
-            unreachable("a follower's answer is received as one")
+            unreachable("only responses from a follower reach this handler")
         }
     }
 

@@ -4,7 +4,7 @@ import Base
 extension Raft {
     /// Appends an entry of this leader to its own log.
     mutating func appendOwn(_ kind: Entry.Kind, _ payload: [UInt8]) -> LogIndex {
-        check(role == .leader, "only a leader appends by itself")
+        check(role == .leader, "only a leader appends new entries")
         let index = log.lastIndex.next
         let entry = Entry(term: term, index: index, kind: kind, payload: payload)
         log.append(entry)
@@ -19,7 +19,7 @@ extension Raft {
     /// Commits the highest entry that is durable on a quorum, if it is of the current term. That also commits all earlier
     /// entries, and every later leader will have them (paper, section 5.4.2 and Figure 8).
     mutating func advanceCommit() {
-        check(role == .leader, "only a leader counts copies")
+        check(role == .leader, "only a leader counts replicas to commit")
         // Capture single values: capturing `self` would copy the whole struct for each entry.
         let (id, durable, peers) = (options.id, durableIndex, progress)
         let index = configuration.quorumIndex { node in
@@ -115,7 +115,7 @@ extension Raft {
     private mutating func sendAppend(to position: Int, _ entries: [Entry]) {
         let previous = progress[position].nextIndex.previous
         guard let previousTerm = log.term(at: previous) else {
-            unreachable("an append begins inside of the log")
+            unreachable("an append's previous index is in the log")
         }
         check(entries.first.map { $0.index == previous.next } ?? true, "an append begins with the next entry")
         let last = LogIndex(previous.rawValue + UInt64(entries.count))
@@ -256,7 +256,7 @@ extension Raft {
     // MARK: Time
 
     mutating func tickLeader() {
-        check(role == .leader, "a leader's timers are a leader's")
+        check(role == .leader, "only a leader runs the leader timers")
         expireTransfer()
         guard clock >= leaderCheckAt else { return }
         checkQuorum()
@@ -293,7 +293,7 @@ extension Raft {
 
     /// The leader's link to a peer was lost or reopened.
     mutating func leaderLostChannel(to position: Int) {
-        check(role == .leader, "a leader's channels are a leader's")
+        check(role == .leader, "only a leader has replication state")
         let peer = progress[position].peer
         progress[position].isProven = false
         if progress[position].state == .replicate { progress[position].becomeProbe() }

@@ -76,7 +76,7 @@ extension Raft {
     mutating func acknowledgeWithheld() {
         guard mayAcknowledge, let index = withheld else { return }
         withheld = nil
-        guard role == .follower, let leader else { unreachable("what is withheld is a leader's") }
+        guard role == .follower, let leader else { unreachable("only a follower of a leader withholds an acknowledgement") }
         promise(.appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)), to: leader, through: index)
     }
 
@@ -109,7 +109,7 @@ extension Raft {
 
     /// Tells the resyncing peers that have caught up that they are healthy again.
     mutating func readmit() {
-        check(role == .leader, "only a leader takes members back")
+        check(role == .leader, "only a leader readmits members")
         for position in progress.indices {
             guard let index = progress[position].readmissionIndex, commitIndex >= index, progress[position].matchIndex >= index
             else { continue }
@@ -120,7 +120,7 @@ extension Raft {
 
     /// The leader reports that this member has finished resyncing.
     mutating func receiveReadmission(_ index: LogIndex, from leader: NodeID) {
-        check(role == .follower && self.leader == leader, "a leader's message is received as one")
+        check(role == .follower && self.leader == leader, "only messages from a leader reach this handler")
         guard isReturning, index <= durableIndex, log.term(at: index) == term || index <= log.baseIndex else { return }
         isReturning = false
         if vote == nil { vote = leader }

@@ -50,7 +50,7 @@ extension Raft {
     }
 
     private func arePreferredHealthy(_ count: Int) -> Bool {
-        check(count <= preference.count, "a majority of voters is among the voters")
+        check(count <= preference.count, "a quorum is no larger than the set of voters")
         for rank in 0..<count where !isHealthy(preference[rank]) { return false }
         return true
     }

@@ -35,7 +35,7 @@ extension Raft {
     /// Tells the target to campaign once it has the whole log.
     mutating func advanceTransfer() {
         guard let transfer, !transfer.isTold, let position = position(of: transfer.target) else { return }
-        check(role == .leader, "only a leader hands leadership on")
+        check(role == .leader, "only a leader transfers leadership")
         guard progress[position].matchIndex == log.lastIndex else { return }
         self.transfer?.isTold = true
         send(.timeoutNow, to: transfer.target)

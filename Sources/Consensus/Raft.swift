@@ -119,8 +119,8 @@ package struct Raft: Sendable {
             baseIndex: recovered.baseIndex, baseTerm: recovered.baseTerm, runs: recovered.termRuns,
             lastIndex: recovered.lastIndex, tail: recovered.tail)
         check(recovered.appliedIndex >= log.baseIndex, "a state file's entries are applied")
-        check(recovered.appliedIndex <= log.lastIndex, "what is applied is in the log")
-        check(log.firstCachedIndex <= recovered.appliedIndex.next, "the recovered tail holds all that is not applied")
+        check(recovered.appliedIndex <= log.lastIndex, "the applied index is within the log")
+        check(log.firstCachedIndex <= recovered.appliedIndex.next, "the recovered tail holds every unapplied entry")
         check(term >= log.lastTerm, "the term on disk is not older than an entry on disk")
         appliedIndex = recovered.appliedIndex
         handedIndex = recovered.appliedIndex
@@ -164,8 +164,8 @@ package struct Raft: Sendable {
 
     /// The state machine has applied everything through `index`.
     package mutating func applied(through index: LogIndex) {
-        check(index >= appliedIndex, "what is applied stays applied")
-        check(index <= handedIndex, "only what was handed out as committed is applied")
+        check(index >= appliedIndex, "the applied index never decreases")
+        check(index <= handedIndex, "only entries that were emitted as committed are applied")
         appliedIndex = index
         if configurations.settle(through: index) { followConfigurations() }
     }
@@ -240,14 +240,14 @@ package struct Raft: Sendable {
     func position(of peer: NodeID) -> Int? { progress.position(of: peer) }
 
     mutating func send(_ body: Message.Body, to peer: NodeID) {
-        check(peer != options.id, "a member sends to others")
+        check(peer != options.id, "a member never sends to itself")
         pending.messages.append(Message(from: options.id, to: peer, term: term, body: body))
     }
 
     /// Moves the commit index forward, never back.
     mutating func commit(through index: LogIndex) {
         guard index > commitIndex else { return }
-        check(index <= log.lastIndex, "what is committed is in the log")
+        check(index <= log.lastIndex, "the commit index is within the log")
         if role == .leader {
             checkSafety(index >= termStart, "a leader commits by an entry of its own term")
             if index >= termStart { canServe = true }
@@ -256,7 +256,7 @@ package struct Raft: Sendable {
                 next = next.next
                 uncommittedBytes -= log.payloadBytes(at: next)
             }
-            check(uncommittedBytes >= 0, "uncommitted bytes are counted right")
+            check(uncommittedBytes >= 0, "the count of uncommitted bytes is not negative")
         }
         commitIndex = index
     }
@@ -265,11 +265,11 @@ package struct Raft: Sendable {
     private mutating func emitCommitted() {
         guard handedIndex < commitIndex else { return }
         guard let entries = log.entries(from: handedIndex.next, through: commitIndex) else {
-            unreachable("entries that are not applied stay in memory")
+            unreachable("unapplied entries stay in memory")
         }
         check(
             entries.first?.index == handedIndex.next && entries.last?.index == commitIndex,
-            "what is committed is handed out once, in order")
+            "committed entries are emitted once, in order")
         pending.committed.append(contentsOf: entries)
         handedIndex = commitIndex
     }

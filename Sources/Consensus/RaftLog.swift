@@ -42,7 +42,7 @@ package struct RaftLog: Sendable {
         storage = tail
         var index = firstCachedIndex
         for entry in tail {
-            check(entry.index == index && term(at: index) == entry.term, "the cached tail is the log's")
+            check(entry.index == index && term(at: index) == entry.term, "the cached tail matches the log's indexes and terms")
             cachedBytes += Self.cost(of: entry)
             index = index.next
         }
@@ -99,7 +99,7 @@ package struct RaftLog: Sendable {
 
     mutating func append(_ entry: Entry) {
         check(entry.index == lastIndex.next, "entries are appended in order, without a gap")
-        check(entry.term >= lastTerm, "terms in a log never go back")
+        check(entry.term >= lastTerm, "terms in a log never decrease")
         if entry.term != lastTerm || runs.isEmpty { runs.append(TermRun(first: entry.index, term: entry.term)) }
         lastIndex = entry.index
         lastTerm = entry.term
@@ -109,7 +109,7 @@ package struct RaftLog: Sendable {
 
     /// Removes the entry at `first` and all after it (paper, Figure 2, AppendEntries step 3).
     mutating func truncate(from first: LogIndex) {
-        check(first > baseIndex && first <= lastIndex, "a log is cut inside of it")
+        check(first > baseIndex && first <= lastIndex, "the truncation point is within the log")
         let firstCached = firstCachedIndex
         let keep = first > firstCached ? position(of: first) : head
         for position in keep..<storage.count { cachedBytes -= Self.cost(of: storage[position]) }
@@ -118,12 +118,12 @@ package struct RaftLog: Sendable {
         while let run = runs.last, run.first >= first { runs.removeLast() }
         lastIndex = first.previous
         lastTerm = runs.last?.term ?? baseTerm
-        check(cachedBytes >= 0, "the cache's size is counted right")
+        check(cachedBytes >= 0, "the count of cached bytes is not negative")
     }
 
     /// Discards the entries through `index`, which a state file covers.
     mutating func compact(through index: LogIndex) {
-        check(index >= baseIndex && index <= lastIndex, "a log is compacted inside of it")
+        check(index >= baseIndex && index <= lastIndex, "the compaction point is within the log")
         guard index > baseIndex, let term = term(at: index) else { return }
         if index == lastIndex {
             runs.removeAll()
@@ -141,7 +141,7 @@ package struct RaftLog: Sendable {
 
     /// Discards the whole log and continues after `index`, which a state file covers (paper, Figure 13, step 7).
     mutating func restart(behind index: LogIndex, term: Term) {
-        check(index > baseIndex, "a log begins anew behind its base")
+        check(index > baseIndex, "a log is reset to an index after its base")
         runs.removeAll()
         storage.removeAll()
         shared.removeAll()
@@ -206,13 +206,13 @@ package struct RaftLog: Sendable {
     func payloadBytes(at index: LogIndex) -> Int { storage[position(of: index)].payload.count }
 
     private func position(of index: LogIndex) -> Int {
-        check(index >= firstCachedIndex && index <= lastIndex, "an entry is asked for that is in memory")
+        check(index >= firstCachedIndex && index <= lastIndex, "the requested entry is cached")
         return storage.count - 1 - Int(lastIndex.rawValue - index.rawValue)
     }
 
     /// The position of the run that contains `index`. It is usually the last run.
     private func runPosition(of index: LogIndex) -> Int {
-        check(index > baseIndex && index <= lastIndex, "a term run is asked for an index of the log")
+        check(index > baseIndex && index <= lastIndex, "the requested index is within the log")
         var low = 0
         var high = runs.count - 1
         if runs[high].first <= index { return high }

@@ -52,10 +52,10 @@ package struct RaftOptions: Sendable {
         check(id.rawValue > 0, "a node's id is 1 or more")
         check(
             heartbeatInterval.rawValue > 0 && heartbeatInterval.rawValue * 2 <= electionTimeoutMin.rawValue,
-            "two heartbeats at the least fit in an election timeout")
-        check(electionTimeoutMin < electionTimeoutMax, "election timeouts have a range to be drawn from")
-        check(lostLeaderDelayMin < lostLeaderDelayMax, "delays after a lost leader have a range to be drawn from")
-        check(inFlightMax > 0 && appendBytesMax > 0 && thriftyGather > 0, "windows and frames hold something")
+            "the election timeout is at least two heartbeat intervals")
+        check(electionTimeoutMin < electionTimeoutMax, "the range of election timeouts is not empty")
+        check(lostLeaderDelayMin < lostLeaderDelayMax, "the range of delays after a lost leader is not empty")
+        check(inFlightMax > 0 && appendBytesMax > 0 && thriftyGather > 0, "window and batch sizes are positive")
         check(cacheBytesMax >= 0 && uncommittedBytesMax >= 0 && readsMax > 0, "limits are not negative")
     }
 }

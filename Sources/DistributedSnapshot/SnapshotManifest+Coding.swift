@@ -135,7 +135,7 @@ extension SnapshotPart {
         run.encode(into: buffer)
         summary.encode(into: buffer)
         let times = endedAfter ?? summary.sources.map { _ in Nanoseconds(0) }
-        check(times.count == summary.sources.count, "every source ended at some time")
+        check(times.count == summary.sources.count, "every source has an end time")
         for time in times { buffer.append(integer: time.rawValue) }
     }
 

@@ -30,11 +30,13 @@ package struct SnapshotOptions: Sendable {
     /// Stops the process if the settings are inconsistent.
     func checkValid() {
         check(node.rawValue > 0, "a node's id is 1 or more")
-        check(recordingsMax > 0 && openMax >= recordingsMax && openMax <= 64, "limits of open snapshots hold each other")
-        check(endedMax > 0 && endedMax <= 64, "what an opening lists is bounded")
-        check(recordedBytesMax >= channelBytesMax, "one channel fits into all")
+        check(
+            recordingsMax > 0 && openMax >= recordingsMax && openMax <= 64,
+            "the limits on recordings and open snapshots are consistent")
+        check(endedMax > 0 && endedMax <= 64, "the list of ended snapshots in an opening is bounded")
+        check(recordedBytesMax >= channelBytesMax, "the limit per channel is within the total recording limit")
         check(timeLimitMax.rawValue > 0 && timeLimitMax <= .milliseconds(86_400_000), "a snapshot takes a day at most")
-        check(holdMax.rawValue > 0, "replies may be held for a while")
+        check(holdMax.rawValue > 0, "the limit on holding replies is positive")
     }
 }
 

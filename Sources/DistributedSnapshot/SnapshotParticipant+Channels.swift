@@ -5,10 +5,10 @@ extension SnapshotParticipant {
     /// A link to this incarnation of `peer` is open, with a new, empty channel in each direction. The effects start with the
     /// opening, which must be the first frame after the handshake.
     package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, now: Instant) {
-        check(peer != node && incarnation.rawValue > 0, "a link leads to another node's run")
+        check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
         learn([NodeRun(peer, incarnation)], except: peer)
-        guard let index = position(peer) else { unreachable("a node that was learnt is known") }
+        guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
         peers[index].channelsOpened += 1

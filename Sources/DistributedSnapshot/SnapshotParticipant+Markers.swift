@@ -82,8 +82,8 @@ extension SnapshotParticipant {
     /// forwards the marker (docs/design.md, 7.1). A node without a part also forwards the marker. Otherwise a message that
     /// depends on another node's state after the cut could overtake the snapshot through this node.
     mutating func adopt(_ marker: SnapshotMarker, isOwn: Bool, allowsPartial: Bool = true) {
-        check(!ended.contains(marker.id) && !open.contains { $0.id == marker.id }, "a snapshot is taken up once")
-        check(marker.isEnded || marker.id > floor, "a snapshot that may be over is not taken up again")
+        check(!ended.contains(marker.id) && !open.contains { $0.id == marker.id }, "a snapshot is opened once")
+        check(marker.isEnded || marker.id > floor, "a snapshot that may have ended is not reopened")
         check(!isOwn || marker.initiator == node, "only the initiator begins a snapshot")
         let previous = colour
         newest = max(newest, marker.id)

@@ -156,14 +156,17 @@ package struct SnapshotParticipant: Sendable {
 
     /// What must hold after every step.
     func checkInvariants() {
-        check(open.count <= options.openMax && ended.count <= options.endedMax, "what is remembered is bounded")
-        check(concluded.count <= options.endedMax, "own ends that are remembered are bounded")
-        check(holdsReplies == open.contains { $0.part?.isHolding == true }, "replies are held while a part wants it")
-        check(recordedBytes <= options.recordedBytesMax, "recordings keep to their limit")
-        check(colour <= newest, "the colour was seen")
+        check(
+            open.count <= options.openMax && ended.count <= options.endedMax, "the lists of open and ended snapshots are bounded")
+        check(concluded.count <= options.endedMax, "the list of concluded snapshots is bounded")
+        check(holdsReplies == open.contains { $0.part?.isHolding == true }, "replies are held exactly while a part requires it")
+        check(recordedBytes <= options.recordedBytesMax, "recorded bytes are within the limit")
+        check(colour <= newest, "the colour is not newer than the newest known snapshot")
         for snapshot in open {
-            check(!ended.contains(snapshot.id), "a snapshot is open or over")
-            if let part = snapshot.part, part.completed != nil { check(part.hasAllChannels, "a whole part has all its channels") }
+            check(!ended.contains(snapshot.id), "an open snapshot has not ended")
+            if let part = snapshot.part, part.completed != nil {
+                check(part.hasAllChannels, "a complete part has all its channels")
+            }
         }
     }
 }

@@ -36,7 +36,9 @@ package final class Node {
         options: NodeOptions, identity: NodeIdentity, recovering source: any RecoverySource, now: Now, entropy: UInt64,
         into effects: inout NodeEffects, applyMarker: ApplyMarker? = nil, progress: @escaping (Int, Int) -> Void = { _, _ in }
     ) throws(StorageError) {
-        check(identity.nodeID == options.id && identity.clusterID == options.clusterID, "a node recovers its own files")
+        check(
+            identity.nodeID == options.id && identity.clusterID == options.clusterID,
+            "the recovered files belong to this node and cluster")
         check(options.members.contains { $0.id == options.id }, "a node is a member of its cluster")
         options.stateFiles.checkInvariants()
         let recovered = try RecoveredNode(source, options: options, identity: identity, marker: applyMarker, progress: progress)
@@ -74,7 +76,7 @@ package final class Node {
 
     /// Takes one event. Its effects are appended to `effects`, by the next `turnEnded` at the latest.
     package func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects) {
-        check(now.instant >= context.now.instant, "monotonic time does not go back")
+        check(now.instant >= context.now.instant, "monotonic time never decreases")
         components.time.set(now)
         swap(&context.effects, &effects)
         defer { swap(&context.effects, &effects) }

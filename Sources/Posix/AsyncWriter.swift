@@ -38,7 +38,7 @@ final class AsyncWriter {
     func begin(_ write: UnderWay, descriptor: Int32) -> Bool {
         check(underWay == nil, "one write at a time")
         let bytes = write.block.buffer.view
-        check(bytes.count > 0 && bytes.count % LogOptions.blockBytes == 0, "blocks are written whole")
+        check(bytes.count > 0 && bytes.count % LogOptions.blockBytes == 0, "a write is a whole number of blocks")
         if coracle_aio_write(context, descriptor, bytes.start, bytes.count, Int64(write.offset), notifier) != 1 { return false }
         underWay = write
         return true
@@ -53,7 +53,7 @@ final class AsyncWriter {
             let count = coracle_aio_take(context, waits ? 1 : 0, &result)
             if count == 1 { break }
             if count == 0 { return nil }
-            check(coracle_errno() == EINTR, "a context that was made can be asked")
+            check(coracle_errno() == EINTR, "waiting on a valid AIO context fails only with EINTR")
         }
         underWay = nil
         return (write, Int(result))

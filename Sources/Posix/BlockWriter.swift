@@ -30,7 +30,9 @@ package final class BlockWriter: @unchecked Sendable {
 
     /// Writes all of `bytes` at `offset` of `name`.
     package func write(_ name: FileName, offset: Int, _ bytes: ByteView) throws(DiskFailure) {
-        check(offset % LogOptions.blockBytes == 0 && bytes.count % LogOptions.blockBytes == 0, "blocks are written whole")
+        check(
+            offset % LogOptions.blockBytes == 0 && bytes.count % LogOptions.blockBytes == 0, "a write is a whole number of blocks"
+        )
         check(UInt(bitPattern: bytes.start) % UInt(LogOptions.blockBytes) == 0, "a block's memory is aligned for direct writes")
         var done = 0
         while done < bytes.count {

@@ -111,7 +111,7 @@ package final class BoundSocket {
     ///
     /// - Throws: `listen`.
     package func listen(backlog: Int32) throws(PosixError) -> Int32 {
-        check(descriptor >= 0, "a bound socket is listened on once")
+        check(descriptor >= 0, "a bound socket starts listening once")
         if Glibc.listen(descriptor, backlog) != 0 { throw .listen(address: address.text, code: coracle_errno()) }
         defer { descriptor = -1 }
         return descriptor

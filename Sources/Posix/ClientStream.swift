@@ -37,7 +37,7 @@ package final class ClientStream {
     ///
     /// - Throws: `connect`, with the error of each address.
     package static func connect(to addresses: [SocketAddress], deadline: Instant) throws(PosixError) -> ClientStream {
-        check(!addresses.isEmpty, "there is somebody to connect to")
+        check(!addresses.isEmpty, "there is at least one address to connect to")
         var refusals: [PosixError.Refusal] = []
         for (index, address) in addresses.enumerated() {
             let now = SystemClock.instant()

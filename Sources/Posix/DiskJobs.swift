@@ -58,7 +58,7 @@ final class FileJobs: Sendable {
 
     func perform(_ job: FileJob) {
         let isTaken = reports.post(report(of: job))
-        check(isTaken, "reports have room for all jobs")
+        check(isTaken, "the completion queue has capacity for every job")
     }
 
     private func report(of job: FileJob) -> DiskQueue.Report {

@@ -98,7 +98,7 @@ package final class DiskQueue {
         self.reports = reports
         diskThread = try WorkerThread(name: "kvd disk", capacity: DiskQueue.outstandingMax + 1) { job in
             let isTaken = reports.post(job.perform(writer: writer, steps: steps))
-            check(isTaken, "reports have room for all jobs")
+            check(isTaken, "the completion queue has capacity for every job")
         }
         let files = FileJobs(steps: steps, reports: reports)
         fileThread = try WorkerThread(name: "kvd files", capacity: DiskQueue.outstandingMax + 1) { files.perform($0) }
@@ -190,7 +190,7 @@ package final class DiskQueue {
     /// Handles a completed async write.
     private func take(_ write: AsyncWriter.UnderWay, _ result: Int) throws(DiskFailure) {
         let bytes = write.block.buffer.view
-        check(result <= bytes.count, "no more is written than was given")
+        check(result <= bytes.count, "a write reports at most the bytes submitted")
         if result < 0 && result != -Int(EINVAL) && result != -Int(EINTR) && result != -Int(EAGAIN) {
             throw directory.steps.failure(write.name, "write", Int32(-result))
         }
@@ -200,14 +200,14 @@ package final class DiskQueue {
     }
 
     private func begin(_ operation: DiskOperation) throws(DiskFailure) {
-        check(!isChangingNames, "nothing begins while names change")
+        check(!isChangingNames, "no operation starts during a rename or remove")
         let number = operation.number
         switch operation.action {
         case .write(let name, let offset, let block):
             statistics.diskWrites += 1
             statistics.diskBytesWritten += UInt64(block.buffer.count)
             if runsInline(block) {
-                check(writesOutstanding == 0, "one writes at a time")
+                check(writesOutstanding == 0, "only one write is in flight")
                 if try beginAsync(number, name, offset, block) { return }
                 let start = SystemClock.instant()
                 try writer.write(name, offset: offset, block.buffer.view)
@@ -253,12 +253,12 @@ package final class DiskQueue {
 
     private func post(_ job: DiskJob) {
         let isTaken = diskThread.post(job)
-        check(isTaken, "the disk thread has room for what may be outstanding")
+        check(isTaken, "the disk thread's queue has capacity for every outstanding job")
     }
 
     private func post(_ job: FileJob) {
         let isTaken = fileThread.post(job)
-        check(isTaken, "the file thread has room for what may be outstanding")
+        check(isTaken, "the file thread's queue has capacity for every outstanding job")
     }
 
     private func take(_ report: Report) throws(DiskFailure) {

@@ -42,7 +42,7 @@ package final class FileSteps: Sendable {
 
     /// Opens a file in the directory. The name must not contain a path.
     func openFile(_ name: FileName, _ flags: Int32, operation: String) throws(DiskFailure) -> Int32 {
-        check(!name.text.isEmpty && !name.text.utf8.contains(0x2F) && name.text != "..", "a file name is plain")
+        check(!name.text.isEmpty && !name.text.utf8.contains(0x2F) && name.text != "..", "a file name has no path components")
         while true {
             let descriptor = openat(directory, name.text, flags | O_CLOEXEC, 0o644)
             if descriptor >= 0 { return descriptor }
@@ -55,7 +55,7 @@ package final class FileSteps: Sendable {
     ///
     /// - Parameter pause: called between chunks, so that the thread can do other work.
     package func create(_ name: FileName, byteCount: Int, pause: () -> Void = {}) throws(DiskFailure) {
-        check(byteCount > 0, "a file is made with a size")
+        check(byteCount > 0, "a new file has a positive size")
         let temporary = FileName(name.text + FileSteps.unfinishedSuffix)
         do throws(DiskFailure) {
             try fill(temporary, byteCount: byteCount, pause: pause)

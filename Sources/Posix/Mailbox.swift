@@ -24,7 +24,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
     ///   consumer.
     /// - Throws: `system`.
     package init(capacity: Int, isWatched: Bool) throws(PosixError) {
-        check(capacity > 0, "a mailbox has room")
+        check(capacity > 0, "a mailbox's capacity is positive")
         self.capacity = capacity
         state = Mutex(State(isTakerAsleep: isWatched))
         // A watching loop must not block if it reads the counter; a thread waits by reading it.
@@ -84,6 +84,8 @@ package final class Mailbox<Item: Sendable>: Sendable {
         var one: UInt64 = 1
         let count = write(descriptor, &one, MemoryLayout<UInt64>.size)
         // EAGAIN means that the counter is at its maximum, so the consumer is signalled anyway.
-        check(count == MemoryLayout<UInt64>.size || coracle_errno() == EAGAIN, "an eventfd takes its signal")
+        check(
+            count == MemoryLayout<UInt64>.size || coracle_errno() == EAGAIN, "a write to an eventfd succeeds or fails with EAGAIN"
+        )
     }
 }

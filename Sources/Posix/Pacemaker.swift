@@ -46,13 +46,13 @@ package final class Pacemaker {
     package func begin(since: Instant, beat: @escaping () -> Void) {
         let order = Order(since: since, beat: beat)
         let wasAwake = shared.state.withLock { state in
-            check(state.order == nil, "pulses begin once in a turn")
+            check(state.order == nil, "busy keepalives start once per turn")
             defer { state = (order, true) }
             return state.isAwake
         }
         if wasAwake { return }
         let isTaken = thread.post(())
-        check(isTaken, "a thread that sleeps has no job")
+        check(isTaken, "an idle thread accepts a job")
     }
 
     /// Stops the beats and returns whether there was one since `begin`. None is running afterwards.

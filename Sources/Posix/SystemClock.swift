@@ -39,7 +39,7 @@ package enum SystemClock {
         withUnsafeMutableBytes(of: &value) { bytes in
             while filled < bytes.count {
                 let count = getrandom(bytes.baseAddress.map { $0 + filled }, bytes.count - filled, 0)
-                check(count > 0 || coracle_errno() == EINTR, "the kernel gives random bytes")
+                check(count > 0 || coracle_errno() == EINTR, "getrandom returns bytes or fails with EINTR")
                 filled += max(count, 0)
             }
         }

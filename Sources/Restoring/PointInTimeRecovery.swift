@@ -76,7 +76,7 @@ package struct PointInTimeRecovery {
     }
 
     private static func requireOneCluster(_ nodes: [StoppedNode]) throws(PointInTimeRecoveryError) {
-        check(!nodes.isEmpty, "a recovery has a directory to read")
+        check(!nodes.isEmpty, "a recovery reads at least one directory")
         for (position, node) in nodes.enumerated() {
             if node.identity.clusterID != nodes[0].identity.clusterID {
                 throw .differentClusters(nodes[0].identity.clusterID, node.identity.clusterID)

@@ -65,7 +65,7 @@ package struct Restoration {
         machine.awaitOrders(afterEach: scriptQuota)
         machine.apply(entries)
         machine.resetSessions()
-        check(machine.appliedIndex == end, "a restored state is the one after the entry that was chosen")
+        check(machine.appliedIndex == end, "the restored state is at the chosen index")
         (source, entriesApplied) = (chosen.state.run.node, entries.count)
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
     }

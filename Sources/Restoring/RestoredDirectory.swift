@@ -26,7 +26,9 @@ package struct RestoredDirectory {
     ///   - fileID: a random number.
     package init(_ machine: StateMachine, identity: NodeIdentity, nodeCount: Int, fileID: UInt64) {
         check(nodeCount > 0 && nodeCount <= Configuration.membersMax, "a cluster has 1 to \(Configuration.membersMax) nodes")
-        check(identity.nodeID.rawValue > 0 && Int(identity.nodeID.rawValue) <= nodeCount, "a node is one of its cluster")
+        check(
+            identity.nodeID.rawValue > 0 && Int(identity.nodeID.rawValue) <= nodeCount,
+            "the node's id is within the cluster's size")
         self.identity = identity
         guard machine.appliedIndex > .zero else {
             stateFile = nil
@@ -40,7 +42,7 @@ package struct RestoredDirectory {
             configuration: Configuration(voters: voters))
         stateFile = name
         stream = StateFileStream(machine, name: name, header: header)
-        check(stream != nil, "a restored state is recorded by a few directories at once")
+        check(stream != nil, "a point-in-time view of the restored state is available")
     }
 
     /// The next disk operations for the state file, in order: `extend`s, and finally `publish`. Empty when the file is complete.

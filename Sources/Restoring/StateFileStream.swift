@@ -15,7 +15,8 @@ package struct StateFileStream {
     /// Starts a file from a point-in-time view, so the state may keep changing. Returns nil if too many views are open.
     package init?(_ machine: StateMachine, name: FileName, header: StateFileHeader) {
         check(
-            header.index == machine.appliedIndex && header.term == machine.appliedTerm, "a state file says of which state it is")
+            header.index == machine.appliedIndex && header.term == machine.appliedTerm,
+            "a state file's header has the state's index and term")
         guard let record = machine.openView() else { return nil }
         self.record = record
         writer = StateFileWriter(name: name, header: header)

@@ -127,7 +127,9 @@ final class Ring {
 
     private func requirePassingError() {
         let code = coracle_errno()
-        check(code == ETIME || code == EINTR || code == EAGAIN || code == EBUSY, "a ring can be entered: \(errorText(code))")
+        check(
+            code == ETIME || code == EINTR || code == EAGAIN || code == EBUSY,
+            "io_uring_enter fails only with a transient error: \(errorText(code))")
     }
 
     // MARK: completions
@@ -144,7 +146,7 @@ final class Ring {
     func withBytes(of completion: Completion, _ body: (ByteView) -> Void) {
         if completion.flags & 1 == 0 { return }
         let (number, count) = (Int(completion.flags >> 16), Int(completion.result))
-        check(number < Ring.bufferCount && count <= Ring.bufferBytes, "the kernel fills buffers that it was given")
+        check(number < Ring.bufferCount && count <= Ring.bufferBytes, "the kernel fills only registered buffers")
         if count > 0 { body(ByteView(start: buffers + number * Ring.bufferBytes, count: count)) }
         provide(number)
     }

@@ -64,7 +64,7 @@ struct Dialler {
 
     /// Records the start of a DNS lookup and returns its request number.
     mutating func begin(_ node: NodeID, deadline: Instant) -> UInt64 {
-        check(dials[node] == nil, "a node is dialled once at a time")
+        check(dials[node] == nil, "a node has at most one dial in progress")
         lastQuestion += 1
         dials[node] = Dial(phase: .resolving(question: lastQuestion), deadline: deadline)
         return lastQuestion
@@ -181,7 +181,7 @@ extension Server {
 
     /// A connect failed: tries the next address.
     func connectingEnded(_ node: NodeID, _ reason: String) {
-        guard let dial = dialler.dials[node] else { unreachable("who is being connected to is being dialled") }
+        guard let dial = dialler.dials[node] else { unreachable("a connecting socket belongs to a dial") }
         var attempts = dial.attempts
         attempts.failures.append((attempts.address, reason))
         if let reason = connect(node, attempts, deadline: dial.deadline) { dialFailed(node, reason) }

@@ -96,7 +96,7 @@ extension Server {
         case .client(let connection, _): sendOutput(of: connection)
         case .peer(let link): sendOutput(of: link)
         case .web(let request): sendAnswer(request)
-        case .none, .dial: unreachable("only open connections wait for room")
+        case .none, .dial: unreachable("only an open connection waits to become writable")
         }
     }
 

@@ -108,7 +108,7 @@ extension SocketBackend {
     }
 
     private func leftRing<Sink: NetworkSink>(_ index: Int, code: Int32, sink: Sink) {
-        check(slots[index].receiver != .epoll, "only a receive that began ends")
+        check(slots[index].receiver != .epoll, "only a submitted receive completes")
         slots[index].receiver = .epoll
         if code > 0 && code != ENOBUFS && code != ECANCELED && slots[index].role == .open {
             return end(index, reason: errorText(code), sink: sink)
@@ -144,7 +144,7 @@ extension SocketBackend {
     /// Unsent bytes and errors are left to `send`, which finds the same full or broken socket.
     private func finishSend(_ place: Int, _ count: Int) {
         let (index, buffer) = queuedSends[place]
-        check(slots[index].isSending, "a send ends once")
+        check(slots[index].isSending, "a send completes once")
         slots[index].isSending = false
         sendsUnderWay -= 1
         statistics.writes += 1

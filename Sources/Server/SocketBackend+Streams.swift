@@ -7,7 +7,7 @@ import Posix
 extension SocketBackend {
     /// Reads the available bytes, up to the connection's share of a turn.
     func read<Sink: NetworkSink>(_ index: Int, sink: Sink) {
-        check(slots[index].role == .open && slots[index].isReading, "only an open connection that wants bytes is read")
+        check(slots[index].role == .open && slots[index].isReading, "only an open connection with reading enabled is read")
         if slots[index].receiver != .epoll { return }
         let socket = id(index)
         slots[index].turn = turn
@@ -131,7 +131,7 @@ extension SocketBackend {
 
     /// Reads and discards input, and closes once the remote end has closed.
     func discard(_ index: Int) {
-        check(slots[index].role == .closing, "only a closing connection's bytes are thrown away")
+        check(slots[index].role == .closing, "only a closing connection's input is discarded")
         // Bounded, so that a remote end that keeps sending can't hold the loop. It is cut off at the deadline.
         for _ in 0..<4 {
             let count = recv(slots[index].descriptor, readBuffer, options.readBytes, 0)

@@ -98,7 +98,9 @@ package final class SocketBackend: NetworkBackend {
     ///
     /// - Throws: `system`.
     package init(options: Options = Options(), statistics: DriverStatistics) throws(PosixError) {
-        check(options.readBytes >= 4096 && options.eventsMax > 0 && options.acceptsMax > 0, "a back end has room to work")
+        check(
+            options.readBytes >= 4096 && options.eventsMax > 0 && options.acceptsMax > 0,
+            "the back end's buffer and batch sizes are large enough")
         self.options = options
         self.statistics = statistics
         switch options.mode {

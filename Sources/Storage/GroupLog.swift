@@ -23,7 +23,7 @@ struct GroupLog {
 
     /// Discards the entries through `index`. If the log ended before that, it is now empty.
     mutating func rebase(through index: LogIndex, term: Term) {
-        check(index >= base, "a base only moves forward")
+        check(index >= base, "a log's base never decreases")
         base = index
         baseTerm = term
         last = max(last, index)
@@ -38,14 +38,14 @@ struct GroupLog {
         base = index
         baseTerm = term
         commitHint = max(commitHint, index)
-        check(locations.isEmpty, "a log that begins anew is empty")
+        check(locations.isEmpty, "a log is empty when it is reset")
     }
 
     func checkInvariants() {
-        check(base <= last, "a log ends at or behind its base")
+        check(base <= last, "a log ends at or after its base")
         guard !locations.isEmpty else { return }
-        check(locations.first == base.rawValue + 1, "what is readable begins behind the base")
-        check(locations.last <= last.rawValue, "what is readable was appended")
+        check(locations.first == base.rawValue + 1, "readable entries start right after the base")
+        check(locations.last <= last.rawValue, "readable entries were appended")
     }
 }
 

@@ -33,7 +33,7 @@ struct LocationIndex {
     var isEmpty: Bool { count == 0 }
     /// Index of the last entry. There must be one.
     var last: UInt64 {
-        check(count > 0, "only an index that is not empty has a last entry")
+        check(count > 0, "an empty index has no last entry")
         return first + UInt64(count) - 1
     }
     /// The segment that holds the first entry, or nil when empty.
@@ -135,7 +135,7 @@ struct LocationIndex {
         let kept = slots - (whole - 1) * LocationIndex.chunkEntries
         chunks[whole - 1].removeLast(chunks[whole - 1].count - kept)
         while let run = runs.last, run.first >= index { runs.removeLast() }
-        check(!runs.isEmpty && last == index - 1, "what is before a cut stays")
+        check(!runs.isEmpty && last == index - 1, "truncation keeps the earlier entries")
     }
 
     /// Drops the entries through `index`.
@@ -148,7 +148,7 @@ struct LocationIndex {
         let gone = Int(first - chunkBase) / LocationIndex.chunkEntries
         chunks.removeFirst(gone)
         chunkBase += UInt64(gone * LocationIndex.chunkEntries)
-        check(first >= chunkBase && !chunks.isEmpty, "what is behind a drop stays")
+        check(first >= chunkBase && !chunks.isEmpty, "dropping a prefix keeps the later entries")
     }
 
     private mutating func removeAll() {

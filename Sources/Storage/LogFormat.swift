@@ -226,7 +226,7 @@ extension RecordHeader {
     ///
     /// - Returns: the checksum over both.
     func encode(payload: ByteView, into buffer: ByteBuffer, secret: LogSecret) -> UInt32 {
-        check(payload.count == payloadBytes, "a record's header tells its payload's size")
+        check(payload.count == payloadBytes, "a record's payload has the size in its header")
         let start = buffer.count
         buffer.append(integer: UInt32(0))
         buffer.append(integer: UInt32(payloadBytes))

@@ -22,10 +22,10 @@ package struct LogOptions: Equatable, Sendable {
 
     /// Stops the process if the sizes are inconsistent.
     func checkInvariants() {
-        check(segmentBytes % LogOptions.blockBytes == 0, "a segment is whole blocks")
-        check(segmentBytes >= 4 * LogOptions.blockBytes, "a segment has room for its header and some frames")
+        check(segmentBytes % LogOptions.blockBytes == 0, "the segment size is a multiple of the block size")
+        check(segmentBytes >= 4 * LogOptions.blockBytes, "a segment is at least four blocks")
         check(spareSegments >= 1 && recycledSegmentsMax >= spareSegments, "there is at least one spare segment")
-        check(frameBytesMax >= LogOptions.blockBytes, "a frame has room for a block")
+        check(frameBytesMax >= LogOptions.blockBytes, "the frame size limit is at least one block")
     }
 
     /// The unit of writing in bytes: frames begin at multiples of it, and a written block is never written again.

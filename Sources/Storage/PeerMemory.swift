@@ -66,7 +66,7 @@ extension WriteAheadLog {
     ///
     /// - Parameter isAwaited: whether to report `Durable.standing` once it is durable.
     package func append(memory: PeerMemory, isAwaited: Bool = false) {
-        if memories.contains(memory) { return check(!isAwaited, "only what is new is waited for") }
+        if memories.contains(memory) { return check(!isAwaited, "only a new write is awaited") }
         remember(memory)
         append(record: memory)
         if isAwaited { acknowledge(.standing) }

@@ -63,7 +63,7 @@ final class PendingFrame {
 
     /// Completes the header and pads the frame, for writing at `offset` of `segment`.
     func close(segment: UInt64, offset: Int) {
-        check(offset % LogFormat.blockBytes == 0, "a frame begins at a block")
+        check(offset % LogFormat.blockBytes == 0, "a frame starts at a block boundary")
         let buffer = block.buffer
         let byteCount = buffer.count - LogFormat.frameHeaderBytes
         let header = FrameHeader(
@@ -71,6 +71,6 @@ final class PendingFrame {
             recordCount: recordCount, recordsChecksum: recordsChecksum)
         header.encode(over: buffer, secret: secret)
         buffer.append(zeros: header.totalBytes - buffer.count)
-        check(buffer.count % LogFormat.blockBytes == 0, "a frame is whole blocks")
+        check(buffer.count % LogFormat.blockBytes == 0, "a frame's size is a multiple of the block size")
     }
 }

@@ -24,7 +24,7 @@ extension WriteAheadLog {
     /// log continues at `index + 1` (paper, Figure 13, step 7).
     package func restart(group: GroupID, behind index: LogIndex, term: Term) {
         let slot = slot(of: group)
-        check(index >= groups[slot].base, "a log begins anew behind its base")
+        check(index >= groups[slot].base, "a log is reset to an index after its base")
         groups[slot].restart(behind: index, term: term)
         forgetPending(slot: slot) { _ in true }
         for read in reads.indices where reads[read].group == group { reads[read].cut(from: 0) }

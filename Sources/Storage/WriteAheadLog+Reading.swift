@@ -59,7 +59,7 @@ extension WriteAheadLog {
         var places: [(offset: Int, payloadBytes: Int)] = []
         while let next = groups[slot].locations.location(of: index), next.segment == first.segment {
             let nextEnd = next.offset + LogFormat.recordBytes(payload: next.payloadBytes)
-            check(next.offset >= end, "entries of a segment ascend in it")
+            check(next.offset >= end, "entry offsets ascend within a segment")
             if !places.isEmpty, nextEnd - start > bytesMax { break }
             places.append((next.offset - start, next.payloadBytes))
             end = nextEnd
@@ -79,7 +79,7 @@ extension WriteAheadLog {
     /// - Throws: `damaged` when they are not what was written.
     package func entriesRead(number: UInt64, bytes: ByteView) throws(StorageError) -> EntriesRead {
         guard let position = reads.firstIndex(where: { $0.operation == number }) else {
-            unreachable("only reads that were asked for complete")
+            unreachable("only a requested read completes")
         }
         let read = reads.remove(at: position)
         var entries: [Entry] = []

@@ -56,7 +56,7 @@ extension WriteAheadLog {
     /// Starts using a spare. Its header is durable before any frame is written.
     private func use(_ file: LogSegment, firstSequence: UInt64, into operations: inout [DiskOperation]) {
         check(segments.last.map { $0.number < file.number } ?? true, "numbers of segments in use ascend")
-        check(segments.last.map { $0.firstSequence <= firstSequence } ?? true, "frames ascend over the segments")
+        check(segments.last.map { $0.firstSequence <= firstSequence } ?? true, "frame numbers ascend across segments")
         var segment = file
         segment.firstSequence = firstSequence
         let header = SegmentHeader(

@@ -162,7 +162,7 @@ package final class WriteAheadLog {
 
     /// Truncates the group's log so that the entry at `index` comes next.
     private func makeRoom(for index: LogIndex, slot: Int) {
-        check(index > groups[slot].base, "what a state file covers is never replaced")
+        check(index > groups[slot].base, "entries that a state file covers are never replaced")
         check(index <= groups[slot].last.next, "a group's entries are contiguous")
         guard index <= groups[slot].last else { return }
         groups[slot].locations.cut(from: index.rawValue)
@@ -184,7 +184,7 @@ package final class WriteAheadLog {
 
     private func append(_ entry: Entry, slot: Int) {
         check(entry.index == groups[slot].last.next, "a group's entries are contiguous")
-        check(entry.payload.count <= LogOptions.entryBytesMax, "an entry's size was checked at the door")
+        check(entry.payload.count <= LogOptions.entryBytesMax, "an entry is within the size limit")
         groups[slot].last = entry.index
         let header = RecordHeader(
             type: .entry, kind: entry.kind.rawValue, group: groups[slot].group, index: entry.index.rawValue,
@@ -207,7 +207,7 @@ package final class WriteAheadLog {
 
     /// Reports `event` once everything appended so far is durable.
     func acknowledge(_ event: Durable) {
-        guard let frame = building else { unreachable("what is acknowledged was written") }
+        guard let frame = building else { unreachable("acknowledged frames were written") }
         frame.durable.append(event)
     }
 
@@ -278,7 +278,7 @@ package final class WriteAheadLog {
     /// Handles the completion of an operation other than `read`, and appends what became durable to `durable`. Ignores operations
     /// that are not the log's own.
     package func completed(number: UInt64, durable: inout [Durable]) {
-        check(number > 0 && number < nextOperation, "only what was emitted completes")
+        check(number > 0 && number < nextOperation, "only an emitted operation completes")
         if let current = writing, current.operation == number {
             writing = nil
             completed(current.frame, durable: &durable)

@@ -184,7 +184,7 @@ package final class LoadGenerator {
 
     /// Sends the next batch on an idle connection.
     private func sendBatch(_ index: Int, _ wanted: Int, since start: Instant) throws(Failure) {
-        check(clients[index].pending == 0, "a client sends a batch when the last one is answered")
+        check(clients[index].pending == 0, "a client sends a batch only after the previous one is answered")
         let count = min(wanted, left)
         if isEnding || count == 0 { return }
         if left != Int.max { left -= count }

@@ -191,7 +191,7 @@ final class Authenticator: NodeComponent {
         if isConfirmed(connection) {
             accept(connection, as: user)
         } else {
-            check(!connection.login.isAccepted, "an accepted connection changes its user only by confirmed users")
+            check(!connection.login.isAccepted, "a logged-in client changes user only after a confirmed read")
             connection.login.claim = credentials
             connection.login.since = connection.login.command.place
             connection.parser.isAuthenticated = true

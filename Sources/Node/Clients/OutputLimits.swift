@@ -39,7 +39,7 @@ struct OutputLimits {
         guard let place = words.firstIndex(of: name), place + 3 < words.count, let hard = Int(words[place + 1]),
             let soft = Int(words[place + 2]), let seconds = UInt64(words[place + 3])
         else {
-            unreachable("the limits of every class are there")
+            unreachable("every client class has output limits")
         }
         self.hard = hard
         // Redis reads a soft limit without a time as none.

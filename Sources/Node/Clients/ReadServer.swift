@@ -133,7 +133,7 @@ final class ReadServer: NodeComponent {
     /// Executes the read in `arguments`.
     private func execute(for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine) {
         guard case .command(let command) = replica.table.resolve(arguments) else {
-            unreachable("a read that was taken is a command")
+            unreachable("a queued read is a known command")
         }
         check(replica.resync == nil, "a state that is being replaced is not read")
         if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }

@@ -49,7 +49,7 @@ struct ReplicaRecovery: RecoveryVisitor {
         }
         check(tail.last.map { $0.index.next == index } ?? true, "the log has no gaps")
         if state.termRuns.last?.term != term {
-            check(state.termRuns.last.map { $0.term < term } ?? true, "terms in a log do not go back")
+            check(state.termRuns.last.map { $0.term < term } ?? true, "terms in a log never decrease")
             state.termRuns.append(TermRun(first: index, term: term))
         }
         tail.append(Entry(term: term, index: index, kind: kind, payload: payload.array))
@@ -64,7 +64,7 @@ struct ReplicaRecovery: RecoveryVisitor {
 
     mutating func hardState(group: GroupID, _ hardState: HardState) {
         guard group == .first else { return }
-        check(hardState.term >= state.hardState.term, "a term does not go back")
+        check(hardState.term >= state.hardState.term, "the term never decreases")
         state.hardState = hardState
     }
 
@@ -80,7 +80,7 @@ struct ReplicaRecovery: RecoveryVisitor {
         guard let first = tail.first, first.index <= state.appliedIndex.next else { return }
         while state.appliedIndex < min(state.commitHint, state.lastIndex) {
             let next = state.appliedIndex.next
-            check(next >= first.index, "what is applied next is in memory")
+            check(next >= first.index, "the next entry to apply is in memory")
             let entry = tail[Int(next.rawValue - first.index.rawValue)]
             while !machine.apply(entry, replies: nobody, marker: applyMarker) {
                 let known = Int(min(state.commitHint, state.lastIndex).rawValue - first.index.rawValue)
@@ -136,7 +136,7 @@ struct ReplicaRecovery: RecoveryVisitor {
 
     mutating func incarnation(_ incarnation: Incarnation) {
         // The current incarnation is written again when the log is compacted, so it can repeat.
-        check(incarnation >= self.incarnation, "runs are counted up")
+        check(incarnation >= self.incarnation, "incarnations never decrease")
         self.incarnation = incarnation
     }
 
@@ -148,9 +148,9 @@ struct ReplicaRecovery: RecoveryVisitor {
     /// Otherwise the whole log is discarded: the process stopped after it received the state file and before it restarted the
     /// log.
     mutating func recoveredState() -> RecoveredState {
-        check(state.baseIndex <= stateIndex, "a log begins behind a state file that was loaded")
+        check(state.baseIndex <= stateIndex, "the loaded state file covers the log's base")
         if stateIndex > .zero, term(at: stateIndex) != stateTerm {
-            check(state.appliedIndex == stateIndex, "nothing of another history was committed")
+            check(state.appliedIndex == stateIndex, "no entry that conflicts with the state file was applied")
             (state.baseIndex, state.baseTerm) = (stateIndex, stateTerm)
             meets("crashWhileInstalling")
             empty(behind: stateIndex)
@@ -166,7 +166,7 @@ struct ReplicaRecovery: RecoveryVisitor {
         entries.reserveCapacity(tail.count)
         while let entry = tail.popFirst() { entries.append(entry) }
         state.tail = entries
-        check(machine.appliedIndex == state.appliedIndex, "the state machine is where recovery left it")
+        check(machine.appliedIndex == state.appliedIndex, "the state machine is at the recovered applied index")
         return state
     }
 }

@@ -33,7 +33,7 @@ struct ActivityMonitor {
         if !isDue(now) { return }
         samples.append((now, sums))
         while samples.count > 2, now - samples[1].at >= ActivityMonitor.window { samples.removeFirst() }
-        check(samples.count <= 20, "a window has room for so many intervals")
+        check(samples.count <= 20, "a window holds at most 20 samples")
     }
 
     /// The rates between the oldest sample and now.

@@ -104,7 +104,7 @@ enum WebPage {
         const moment = new Intl.DateTimeFormat([], { dateStyle: "medium", timeStyle: "medium" });
         const colour = (node) => `var(--${((node - 1) % 7) + 1})`;
 
-        // The last two minutes, one picture of the cluster a second.
+        // The last two minutes of cluster status, one sample per second.
         const past = [];
         const kept = 120;
 
@@ -150,7 +150,7 @@ enum WebPage {
           return make("article", "card", head, make("p", "quiet address", [node.address, node.release].filter(Boolean).join(" · ")), facts);
         }
 
-        // A line for each node, a dot where it recorded, and an arrow across the cut for each channel with frames in flight.
+        // Draws a snapshot's cut: a timeline per node, a dot at its recording point, an arrow per channel with frames in flight.
         function cut(one) {
           const height = one.nodes.length * 32;
           const level = (id) => one.nodes.findIndex((node) => node.id === id) * 32 + 16;
@@ -187,7 +187,7 @@ enum WebPage {
           return figure;
         }
 
-        // Drawn only when they change, so that an id can be selected and copied.
+        // The snapshot list is redrawn only when it changes, so that the user can select and copy an id.
         let drawn;
         function snapshots(all) {
           if (drawn === JSON.stringify(all.snapshots)) return;

@@ -77,7 +77,7 @@ struct ClusterClock {
 
     /// Updates the readings of the voters' clocks, as of the last call to `time`.
     mutating func compare(with voters: Voters, at instant: Instant) {
-        check(voters.quorum > 0, "a majority is somebody")
+        check(voters.quorum > 0, "a quorum is not empty")
         self.voters = voters
         judge(at: instant)
     }

@@ -53,7 +53,7 @@ package struct PeerAdmission {
     ///
     /// - Parameter dialled: the node that this node dialled; nil if this node accepted the connection.
     package init(cluster: ClusterID, node: NodeID, dialled: NodeID?, evidence: Evidence, nonce: [UInt8], output: ByteBuffer) {
-        check(nonce.count == PeerAdmission.nonceBytes, "a challenge has its random bytes")
+        check(nonce.count == PeerAdmission.nonceBytes, "a challenge's nonce has its fixed size")
         self.cluster = cluster
         self.dialled = dialled
         self.evidence = evidence

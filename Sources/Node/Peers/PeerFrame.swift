@@ -134,7 +134,7 @@ package struct PeerFrame {
     /// Fills in length and checksum of the frame that began at `start`.
     static func end(_ start: Int, in buffer: ByteBuffer) {
         let length = buffer.count - start - headerBytes
-        check(length >= 0 && length <= payloadBytesMax, "a frame is as long as the limit allows")
+        check(length >= 0 && length <= payloadBytesMax, "a frame's payload is within the size limit")
         buffer.overwrite(at: start, integer: UInt32(length))
         buffer.overwrite(at: start + 4, integer: CRC32C.checksum(buffer.view.dropFirst(start + 8)))
     }

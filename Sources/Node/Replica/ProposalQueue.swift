@@ -71,7 +71,9 @@ struct ProposalQueue {
             count = size
         }
         let batch = Batch(firstNumber: first, count: openCount, bytes: bytes)
-        check(batches.last.map { $0.lastNumber + 1 == first } ?? (first == appliedThrough + 1), "proposals are numbered densely")
+        check(
+            batches.last.map { $0.lastNumber + 1 == first } ?? (first == appliedThrough + 1),
+            "proposals are numbered without gaps")
         batches.append(batch)
         takenAt.append((batch.lastNumber, now))
         batchBytes += batch.bytes.count
@@ -112,7 +114,7 @@ struct ProposalQueue {
 
     /// The state machine has executed this node's commands up to `number`.
     mutating func applied(through number: UInt64) {
-        check(number >= appliedThrough && number < nextNumber, "only numbers that were given out are applied")
+        check(number >= appliedThrough && number < nextNumber, "only assigned proposal numbers are applied")
         appliedThrough = number
         // Commands that an earlier leader committed need not be sent to the current one.
         sentThrough = max(sentThrough, number)
@@ -120,7 +122,7 @@ struct ProposalQueue {
             batchBytes -= batch.bytes.count
             _ = batches.popFirst()
         }
-        check(batchBytes >= 0, "no more bytes leave the queue than came in")
+        check(batchBytes >= 0, "the count of queued bytes is not negative")
     }
 }
 
@@ -135,12 +137,12 @@ extension ProposalQueue {
             frame.bytes.withView { bytes in
                 var reader = ByteReader(bytes)
                 guard CommandBatch.batchHeader(&reader) != nil else {
-                    unreachable("a frame of this node's own is whole")
+                    unreachable("a frame that this node encoded is well-formed")
                 }
                 for item in frame.firstNumber...frame.lastNumber {
                     arguments.removeAll(over: bytes)
                     guard let next = CommandBatch.item(&reader, end: bytes.count, arguments: arguments) else {
-                        unreachable("a frame of this node's own is whole")
+                        unreachable("a frame that this node encoded is well-formed")
                     }
                     if item > appliedThrough && item <= number { found.insert(next.connection) }
                 }

@@ -10,7 +10,7 @@ extension StateMachine {
         if !awaitsOrder { return false }
         let before = ordersHeardThrough
         for entry in entries where entry.index > before {
-            check(entry.index == ordersHeardThrough.next, "no order is passed over")
+            check(entry.index == ordersHeardThrough.next, "no entry is skipped when scanning for script stop requests")
             if entry.kind == .command { entry.payload.withView { hearOrders(in: $0) } }
             ordersHeardThrough = entry.index
         }
@@ -27,7 +27,7 @@ extension StateMachine {
             if apply(entry, replies: nobody) { continue }
             dispenseWithOrders()
             let isOver = apply(entry, replies: nobody)
-            check(isOver, "a script that nobody stops comes to its end")
+            check(isOver, "a script that is not stopped runs to completion")
         }
     }
 

@@ -56,7 +56,7 @@ struct BackgroundPace {
         let earned = Double(rate * factor) * Double(min(elapsed, 1_000_000_000)) / 1e9
         allowance = min(Double(most), allowance + earned)
         let bytes = Int(allowance)
-        check(bytes >= 0 && bytes <= most, "a slice of a busy turn is small")
+        check(bytes >= 0 && bytes <= most, "a slice in a busy turn is within its limit")
         if bytes < min(BackgroundPace.leastBytes, options.busyTurnBytes) { return 0 }
         allowance -= Double(bytes)
         return bytes

@@ -55,7 +55,7 @@ final class LogWriter: NodeComponent {
                     context.effects.exit = 1
                     return true
                 }
-                check(started == context.incarnation, "an incarnation writes only its own start")
+                check(started == context.incarnation, "a start record belongs to the current incarnation")
                 context.lifecycle.isIncarnationDurable = true
                 activate()
             case .standing:

@@ -84,7 +84,7 @@ extension LocalState {
         appliedIndex = machine.appliedIndex
         appliedTerm = machine.appliedTerm
         let tail = raft.log.entries(from: appliedIndex.next, through: lastIndex)
-        check(tail != nil, "entries that are not applied stay in memory")
+        check(tail != nil, "unapplied entries stay in memory")
         self.tail = tail ?? []
         progress = raft.peers.map {
             PeerProgress(peer: $0.peer, state: $0.state, matchIndex: $0.matchIndex, nextIndex: $0.nextIndex)
@@ -96,10 +96,10 @@ extension LocalState {
             waitingBytes: UInt64(queue.bytes))
         check(
             appliedIndex <= commitIndex && commitIndex <= lastIndex,
-            "what is applied is committed, what is committed is in the log")
+            "appliedIndex <= commitIndex <= lastIndex")
         check(
             self.tail.count == Int(lastIndex.rawValue - appliedIndex.rawValue),
-            "the tail reaches from the applied entry to the last")
+            "the tail holds every entry after the applied one")
     }
 
     private static func sessions(of replica: Replica) -> [SessionState] {
@@ -113,7 +113,9 @@ extension LocalState {
     /// Updates the state for entries that were committed when it was recorded and have been applied since.
     mutating func advance(to replica: Replica) {
         let machine = replica.machine
-        check(machine.appliedIndex >= appliedIndex && machine.appliedIndex <= commitIndex, "what was committed is applied")
+        check(
+            machine.appliedIndex >= appliedIndex && machine.appliedIndex <= commitIndex,
+            "the state machine is between the applied and the commit index")
         tail.removeFirst(Int(machine.appliedIndex.rawValue - appliedIndex.rawValue))
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         sessions = LocalState.sessions(of: replica)

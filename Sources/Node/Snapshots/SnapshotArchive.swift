@@ -160,6 +160,6 @@ final class SnapshotArchive {
             }
         }
         while items.count > SnapshotArchive.itemsMax, let oldest = items.first(where: \.isOver) { remove(oldest.id) }
-        check(items.count <= SnapshotArchive.itemsMax, "open snapshots are fewer than those that are remembered")
+        check(items.count <= SnapshotArchive.itemsMax, "the archive stays within its limit")
     }
 }

@@ -82,7 +82,9 @@
         }
 
         func seal(_ plaintext: ByteView) throws(SecurityError) {
-            check(isEstablished && !plaintext.isEmpty && plaintext.count <= tlsRecordBytesMax, "one record is sealed at a time")
+            check(
+                isEstablished && !plaintext.isEmpty && plaintext.count <= tlsRecordBytesMax,
+                "an established session encrypts one TLS record at a time")
             if SSL_write(ssl, plaintext.start, Int32(plaintext.count)) != plaintext.count { throw failure() }
             collectOutput()
         }

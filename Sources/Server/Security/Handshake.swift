@@ -102,7 +102,7 @@ final class Handshake {
             let nonce = ByteBuffer()
             while nonce.count < PeerAdmission.nonceBytes { nonce.append(integer: SystemClock.entropy()) }
             let dialled: NodeID? = if case .dialled(let node) = origin { node } else { nil }
-            check(isDialled == (dialled != nil), "it is known who is dialled")
+            check(isDialled == (dialled != nil), "a dialled connection has a target node")
             admission = PeerAdmission(
                 cluster: options.cluster, node: options.node, dialled: dialled,
                 evidence: session == nil

@@ -28,8 +28,10 @@ package struct StateFileWriter {
     ///
     /// - Parameter chunkBytes: size of a full chunk on disk, a multiple of the block size.
     package init(name: FileName, header: StateFileHeader, chunkBytes: Int = StateFileFormat.chunkBytes) {
-        check(chunkBytes >= LogOptions.blockBytes && chunkBytes % LogOptions.blockBytes == 0, "a chunk is whole blocks")
-        check(chunkBytes <= StateFileFormat.chunkBytesMax, "a chunk is no larger than a reader believes")
+        check(
+            chunkBytes >= LogOptions.blockBytes && chunkBytes % LogOptions.blockBytes == 0,
+            "the chunk size is a multiple of the block size")
+        check(chunkBytes <= StateFileFormat.chunkBytesMax, "the chunk size is within the reader's limit")
         self.name = name
         self.header = header
         self.chunkBytes = chunkBytes
@@ -42,7 +44,7 @@ package struct StateFileWriter {
 
     /// Appends bytes to a section. Sections may come in any order, and a section that appears again is continued.
     package mutating func append(_ bytes: ByteView, to section: StateFileSection) {
-        check(section != .trailer, "the trailer is the writer's own")
+        check(section != .trailer, "only the writer appends the trailer")
         check(!isFinished, "nothing is appended to a finished file")
         if section != self.section { closeChunk() }
         self.section = section
@@ -82,7 +84,7 @@ package struct StateFileWriter {
 
     /// Makes the file durable under its final name. Emit it after all other operations.
     package var publish: DiskOperation.Action {
-        check(isFinished && ready.isEmpty, "a file is published whole")
+        check(isFinished && ready.isEmpty, "only a complete file is published")
         return .publish(name: name)
     }
 

@@ -201,7 +201,7 @@ final class KeyTracker: NodeComponent {
         displaced.removeAll()
         let keysMax: Int = context.configuration.trackedKeysMax
         while keysMax > 0 && keys.keyCount > keysMax || keys.keyBytes > context.options.limits.trackedKeyBytesMax {
-            guard let oldest = keys.removeOldest() else { unreachable("a table that is too large has keys") }
+            guard let oldest = keys.removeOldest() else { unreachable("a tracking table over its limit is not empty") }
             invalidate(oldest)
         }
     }

@@ -25,6 +25,6 @@ final class OwedReplies {
             bytes.consume(first.count)
             _ = runs.popFirst()
         }
-        if runs.isEmpty { check(bytes.isEmpty, "every reply that is owed belongs to a run") }
+        if runs.isEmpty { check(bytes.isEmpty, "every pending reply byte belongs to a run of replies") }
     }
 }

@@ -28,7 +28,7 @@ final class QueuedTransaction {
     ///
     /// - Parameter changesNoData: true if this call writes nothing, although the command's flags say that it may.
     func append(_ arguments: Arguments, _ command: Command, changesNoData: Bool = false) {
-        check(!isFailed, "nothing is kept of a transaction that failed")
+        check(!isFailed, "a failed transaction queues no commands")
         for index in 0..<arguments.count {
             words.append(offset: bytes.count, count: arguments[index].count)
             bytes.append(arguments[index])
@@ -53,7 +53,7 @@ final class QueuedTransaction {
 
     /// Completes the transaction. Afterwards `words` holds the arguments of the log item.
     func close(watches: Bool, once id: ByteView?) {
-        check(!isFailed, "only a whole transaction is carried out")
+        check(!isFailed, "a failed transaction is never executed")
         let start = bytes.count
         let flags = (watches ? TransactionItem.watches : 0) | (id == nil ? 0 : TransactionItem.once)
         TransactionItem.beginTable(flags: flags, commands: commands, to: bytes)

@@ -89,7 +89,7 @@ final class Transactions: NodeComponent {
     func drop(_ connection: ClientConnection) {
         guard let transaction = connection.transaction.take() else { return }
         queuedBytes -= transaction.bytes.count
-        check(queuedBytes >= 0, "no more bytes leave the transactions than came in")
+        check(queuedBytes >= 0, "the count of queued transaction bytes is not negative")
     }
 
     func unwatch(_ connection: ClientConnection) {

@@ -99,7 +99,7 @@ extension Figure.Value {
             let padded = String(repeating: "0", count: max(0, digits + 1 - all.utf8.count)) + all
             return padded.dropLast(digits) + "." + padded.suffix(digits)
         case .times, .rows:
-            unreachable("what has several values is printed one by one")
+            unreachable("a metric with several values is printed value by value")
         }
     }
 }

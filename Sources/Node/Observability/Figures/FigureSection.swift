@@ -27,7 +27,7 @@ struct FigureSection: Sendable {
     /// Looks up a figure by name, including those that INFO does not show.
     static func figure(_ name: String) -> Figure {
         let figure = (all.flatMap(\.figures) + FigureSection.besides).first { $0.name == name }
-        check(figure != nil, "a reply shows figures that are written down")
+        check(figure != nil, "a reply shows only metrics that are defined")
         return figure ?? .constant(name, "")
     }
 }

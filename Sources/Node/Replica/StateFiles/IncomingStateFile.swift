@@ -46,7 +46,7 @@ final class IncomingStateFile {
         _ piece: StateFilePiece, _ bytes: ByteView,
         begin: (StateFileHeader) throws(StorageError) -> StateFileWriter
     ) throws(StorageError) {
-        check(piece.offset == received && !isWhole, "pieces are taken in order")
+        check(piece.offset == received && !isWhole, "chunks are accepted in order")
         if fileID == 0 { (fileID, byteCount) = (piece.fileID, piece.byteCount) }
         received += bytes.count
         reader.append(bytes)

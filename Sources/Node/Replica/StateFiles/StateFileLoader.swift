@@ -46,7 +46,7 @@ package struct StateFileLoader {
 
     /// Takes the next bytes; `advance` decodes them.
     mutating func append(_ bytes: ByteView) {
-        check(chunk.isEmpty, "a chunk is decoded before more comes")
+        check(chunk.isEmpty, "a chunk is decoded before the next one arrives")
         reader.append(bytes)
     }
 

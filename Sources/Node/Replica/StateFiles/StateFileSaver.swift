@@ -128,7 +128,7 @@ final class StateFileSaver: NodeComponent {
         let writer = StateFileWriter(
             name: StateFileFormat.fileName(group: replica.id, index: record.appliedIndex), header: header,
             chunkBytes: context.options.stateFiles.chunkBytes)
-        check(!store.toDiscard.contains(writer.name), "a file does not get the name of one that is still to be removed")
+        check(!store.toDiscard.contains(writer.name), "a new file never reuses the name of a file that awaits removal")
         store.isWanted = false
         budget.begin(stateBytes: machine.usedMemory)
         store.writing = StateFileJob(

@@ -104,7 +104,7 @@ final class StateFileStore {
 
     /// Adds a verified file of this node's own state; it replaces the oldest.
     func add(_ job: StateFileJob) {
-        check(newest.map { $0.index < job.file.index } ?? true, "a new state file covers more")
+        check(newest.map { $0.index < job.file.index } ?? true, "a new state file has a higher index than the last")
         logMark = job.logMark
         changesAtSave = job.changes
         files.append(job.file)

@@ -26,11 +26,11 @@ package struct StateFileOptions: Sendable {
     package init() {}
 
     func checkInvariants() {
-        check(logBytesMin > 0 && tailBytes >= 0, "the log has a size")
+        check(logBytesMin > 0 && tailBytes >= 0, "the log size limits are valid")
         check(
             busyTurnBytes > 0 && idleTurnBytes > 0 && busyBytesPerSecond > 0 && operationsMax > 0 && piecesMax > 0,
-            "a state file comes to its end")
-        check(pieceBytes > 0 && pieceBytes % LogOptions.blockBytes == 0, "pieces are whole blocks")
+            "state file rates and limits are positive")
+        check(pieceBytes > 0 && pieceBytes % LogOptions.blockBytes == 0, "the chunk size is a multiple of the block size")
     }
 }
 
