@@ -18,7 +18,7 @@ private struct Client {
         if let user { #expect(self("AUTH \(user)") == "+OK") }
     }
 
-    /// Sends commands with `;` between them; returns the lines that came, with blanks between them.
+    /// Sends commands separated by `;`. Returns the reply lines, joined with spaces.
     @discardableResult
     func callAsFunction(_ commands: String = "", milliseconds: Int = 5) -> String {
         send(commands)
@@ -53,7 +53,7 @@ private struct Client {
         #expect(digests.allSatisfy { $0 == digests[0] })
     }
 
-    @Test func loginsOfClientsThatLeftHoldNobodyUp() throws {
+    @Test func loginsOfDisconnectedClientsDoNotDelayOthers() throws {
         let (cluster, leader) = try start()
         #expect(Client(cluster, leader)("ACL SETUSER app on >new") == "+OK")
         let gone = (0..<30).map { _ in Client(cluster, leader) }
@@ -65,7 +65,7 @@ private struct Client {
         #expect(gone.allSatisfy { $0.isClosed })
     }
 
-    @Test func usersOutliveLeadersAndLogs() throws {
+    @Test func usersSurviveFailoverAndRestartFromAStateFile() throws {
         let (cluster, leader) = try start()
         let admin = Client(cluster, leader + 1)
         #expect(admin("ACL SETUSER app on >pw ~a* +@all (+get ~b);CONFIG SET requirepass root") == "+OK +OK")
@@ -80,7 +80,7 @@ private struct Client {
         cluster.run(milliseconds: 1500)
         let again = Client(cluster, leader + 1)
         #expect(again("GET a;AUTH root;ACL LIST") == "\(noAuth) +OK \(list)")
-        // Who waits is known by its user in the state file, too.
+        // The state file also stores the user of a blocked client.
         #expect(again("ACL SETUSER app resetkeys;RPUSH aq x;LLEN aq;RESET;GET a") == "+OK :1 :1 +RESET \(noAuth)")
         #expect(waiter() == noKey)
         expectOneState(cluster)
@@ -109,7 +109,7 @@ private struct Client {
         #expect(Client(cluster, 0)("AUTH u hush1;AUTH u hush2").hasPrefix("+OK -WRONGPASS"))
     }
 
-    @Test func rightsCountWhereACommandStandsInTheLog() throws {
+    @Test func permissionsAreCheckedAtTheCommandsLogPosition() throws {
         let (cluster, leader) = try start { $0.limits.unfragmentedBytesMax = 1024 }
         let admin = Client(cluster, leader)
         admin("ACL SETUSER app on nopass +@all")
@@ -122,7 +122,7 @@ private struct Client {
             ("EVAL \"return redis.acl_check_cmd('set','k',1)\" 0", "$-1"),
         ] {
             admin("ACL SETUSER app allkeys")
-            // The client's node takes the command before it has applied the change.
+            // The client's node accepts the command before it has applied the ACL change.
             cluster.paused = [(leader + 1) % 3]
             #expect(admin("ACL SETUSER app resetkeys", milliseconds: 30) == "+OK")
             app.send(command)
@@ -138,7 +138,7 @@ private struct Client {
         expectOneState(cluster)
     }
 
-    @Test func noOptionAndNoWrapperHidesAKey() throws {
+    @Test func optionsAndWrapperCommandsCannotBypassPermissions() throws {
         let (cluster, _) = try start(1)
         let admin = Client(cluster, 0)
         admin("ACL SETUSER app on nopass ~a ~get ~streams &c +@all -config;SET b hidden")
@@ -156,7 +156,7 @@ private struct Client {
         #expect(admin(script) == "$6 hidden" && app(script).hasPrefix("-ERR ACL failure in script"))
     }
 
-    @Test func connectionsEndWithTheirRightsOnEveryNode() throws {
+    @Test func revokingPermissionsClosesConnectionsOnEveryNode() throws {
         let (cluster, leader) = try start()
         let admin = Client(cluster, leader + 1)
         admin("ACL SETUSER app on nopass &a &b +@all")
@@ -173,7 +173,7 @@ private struct Client {
         #expect(clients[0].isClosed)
     }
 
-    @Test(arguments: [false, true]) func aNodeThatIsBehindLetsNobodyIn(isEmptied: Bool) throws {
+    @Test(arguments: [false, true]) func aLaggingNodeDoesNotAdmitClientsByStaleUsers(isEmptied: Bool) throws {
         let (cluster, leader) = try start { $0.access.protectsNewCluster = true }
         let behind = (leader + 1) % 3
         cluster.crash(behind)
@@ -194,7 +194,7 @@ private struct Client {
         for client in clients { #expect(client() == noAuth) }
     }
 
-    @Test func withoutALeaderTheKnownUsersGiveStatusAndSnapshots() throws {
+    @Test func withoutALeaderLastKnownUsersCanGetStatusAndTakeSnapshots() throws {
         let (cluster, leader) = try start()
         let admin = Client(cluster, leader)
         admin("CONFIG SET requirepass old")
@@ -208,7 +208,7 @@ private struct Client {
         #expect(client(milliseconds: 1500) == noAuth)
     }
 
-    @Test func aNewClusterIsProtected() throws {
+    @Test func aNewClusterStartsInProtectedMode() throws {
         let (cluster, leader) = try start { $0.access.protectsNewCluster = true }
         let stranger = Client(cluster, leader + 1)
         #expect(stranger("AUTH default x;SET k 1").hasPrefix("-DENIED") && stranger.isClosed)
@@ -219,7 +219,7 @@ private struct Client {
         #expect(Client(cluster, leader + 2)("PING") == "+PONG")
     }
 
-    @Test func aClusterOfAnEarlierReleaseStaysOpenAndSaysSo() throws {
+    @Test func anUpgradedClusterStaysOpenAndLogsAWarning() throws {
         let (cluster, _) = try start(1) {
             $0.release = Release(name: "earlier", semantics: Array(Release.current.semantics[..<2]))
         }
@@ -237,7 +237,7 @@ private struct Client {
         #expect(client("CONFIG SET requirepass root") == "+OK" && !client("KV.STATUS").contains("without a password"))
     }
 
-    @Test func theFirstPasswordCountsFromTheStartAndOnlyOnce() throws {
+    @Test func theInitialPasswordAppliesOnlyToTheFirstStart() throws {
         let cluster = try MiniCluster(1) {
             $0.access.begin(withPassword: Array("first".utf8), commands: .standard)
         }
@@ -248,7 +248,7 @@ private struct Client {
         #expect(Client(cluster, 0)("AUTH second;AUTH first", milliseconds: 800).hasPrefix("+OK -WRONGPASS"))
     }
 
-    @Test func guessesWaitForEachOtherAndStrangersHaveLimits() throws {
+    @Test func failedLoginsAreThrottledAndUnauthenticatedClientsAreLimited() throws {
         let (cluster, _) = try start(1) { $0.limits.clientAheadBytesMax = 4096 }
         let admin = Client(cluster, 0)
         admin("CONFIG SET requirepass root")
@@ -262,21 +262,21 @@ private struct Client {
         #expect(deaf.isClosed)
     }
 
-    @Test func aWrongLineIsNamedWithoutItsWords() {
+    @Test func anACLFileErrorNamesTheLineWithoutQuotingIt() {
         let error = #expect(throws: AccessError.self) {
             try Users(text: ByteView("# ours\nuser a on\nuser b on hush\n"), path: "f", table: .standard)
         }
         #expect(error?.description == "f:3: rule 2: Syntax error")
     }
 
-    @Test func aSelectorThatCouldNotBeReadAgainIsRefused() {
+    @Test func aSelectorThatCannotRoundTripIsRejected() {
         #expect(throws: AccessError.self) {
             try Users(text: ByteView("user x on nopass (+get ~f(*))\n"), path: "f", table: .standard)
         }
     }
 
-    /// Whatever is accepted has to be read again from a record: else a state file would not load.
-    @Test func generatedRulesAreRefusedOrReadBack() {
+    /// Accepted rules must parse again from their stored form. Otherwise a state file would fail to load.
+    @Test func generatedRulesAreRejectedOrRoundTrip() {
         let pieces = """
             on off nopass reset resetkeys resetchannels clearselectors allkeys ~ %R~ %W~ %R~* %W~* %RW~* % & &* &a ~a * ( ) (+get ~b) | >p <p # \
             + - +@all -@all +@read -@admin +config -config|set +select|0 +debug|x -debug +get| é \0

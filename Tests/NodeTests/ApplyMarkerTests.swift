@@ -7,13 +7,14 @@ import Testing
 
 @testable import Node
 
-/// A node that dies twice in the same entry reports it, and no other node does.
+/// Only a node that crashes twice in the same entry reports a crash loop.
 @Suite struct ApplyMarkerTests {
-    /// What the marker's file holds.
+    /// Keeps the marker file's contents across simulated restarts.
     private final class Host {
         private var file: [UInt64] = Array(repeating: 0, count: ApplyMarker.byteCount / 8)
 
-        /// Starts a process that replays two entries and dies in the command with the given key. Returns what its start reported.
+        /// Simulates a process that replays two entries and crashes in the command with the given key. Returns the crash loop
+        /// that it reported at start-up.
         func run(dyingAt key: String?) -> ApplyMarker.CrashLoop? {
             var memory = file
             return memory.withUnsafeMutableBufferPointer { memory in

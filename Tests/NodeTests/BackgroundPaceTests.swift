@@ -10,7 +10,7 @@ import Testing
         return BackgroundPace(options)
     }
 
-    /// Bytes of a second of turns that come every `microseconds`.
+    /// The bytes granted in one second, with a turn every `microseconds`.
     private func bytes(_ pace: inout BackgroundPace, every microseconds: UInt64) -> Int {
         var now = Instant(nanoseconds: 1_000_000_000)
         let end = now + .milliseconds(1000)
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: [7, 50, 130, 400])
-    func aBusyNodeKeepsTheRate(every microseconds: UInt64) {
+    func aBusyNodeKeepsToTheConfiguredRate(every microseconds: UInt64) {
         for rate in [1 << 20, 10_000_000, 32 << 20] {
             var pace = pace(rate)
             let total = bytes(&pace, every: microseconds)
@@ -33,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func aLargeStateGoesFasterAndSaysHowLongItTakes() {
+    @Test func aLargeStateRaisesTheRateToBoundTheDuration() {
         var pace = pace(1 << 20)
         #expect(pace.duration(stateBytes: 5 << 20) == .milliseconds(5_000))
         #expect(pace.duration(stateBytes: 1 << 40) == .milliseconds(60_000))
@@ -52,10 +52,10 @@ import Testing
         pace.noteWork(now)
         now = now + .microseconds(10)
         #expect(pace.slice(now: now) == 0 && pace.nextSlice > now && pace.isBusy)
-        // Long turns do not make long slices.
+        // A long turn doesn't increase the slice size.
         now = now + .milliseconds(4)
         #expect(pace.slice(now: now) == options.busyTurnBytes)
-        // It grows with the pause, which may be that of another node.
+        // The slice grows with the idle time, which may be caused by a pause of another node.
         now = now + .milliseconds(10)
         #expect(pace.slice(now: now) == 2 * options.busyTurnBytes && pace.isBusy)
         now = now + .milliseconds(35)

@@ -4,10 +4,10 @@ import Testing
 
 @testable import Node
 
-/// Clients that wait for data, while nodes and links fail: every element reaches one client, and soon.
+/// Blocking commands under node and link failures: every element is promptly delivered to one client.
 @Suite struct BlockingTests {
     private let cluster: MiniCluster
-    /// The leader and the others.
+    /// The indexes of the leader and the followers.
     private let leader: Int
     private let (one, other): (Int, Int)
 
@@ -30,13 +30,13 @@ import Testing
     private static let x = "*2\r\n$1\r\nl\r\n$1\r\nx\r\n"
     private static let y = "*2\r\n$1\r\nl\r\n$1\r\ny\r\n"
 
-    @Test func aKeyThatIsAwaitedAsTwoTypesCountsOnce() {
+    @Test func aKeyBlockedOnForTwoTypesCountsOnce() {
         for command in ["BLPOP l 0", "BZPOPMIN l 0"] { send(command, connect(leader), leader) }
         #expect(cluster.ask("INFO clients", cluster.machines[leader]).contains("total_blocking_keys:1\r\n"))
     }
 
-    /// Elements that were meant for clients of a node that died reach others at once.
-    @Test func aDeadNodesClientsArePassedOver() {
+    /// Elements popped for clients of a crashed node are promptly delivered to other clients.
+    @Test func clientsOfACrashedNodeAreSkipped() {
         let (lost, next, pusher) = (connect(one), connect(other), connect(leader))
         send("BLPOP l 0", lost, one)
         send("BLPOP l 0", next, other)
@@ -50,7 +50,7 @@ import Testing
         #expect(take(next, other) == BlockingTests.y)
     }
 
-    @Test func aDeadLeadersClientsArePassedOver() {
+    @Test func clientsOfACrashedLeaderAreSkipped() {
         let (lost, next, pusher) = (connect(leader), connect(one), connect(other))
         send("BLPOP l 0", lost, leader)
         send("BLPOP l 0", next, one)
@@ -61,9 +61,9 @@ import Testing
         #expect(take(next, one) == BlockingTests.x)
     }
 
-    /// The leader falls silent. What is pushed before there is another one is taken out for clients of the old one first, who can't get it: it reaches
-    /// others soon, whichever node leads and whichever it came through.
-    @Test func aSilentLeadersClientsArePassedOver() {
+    /// The leader is partitioned. Elements pushed before the next election are first popped for its clients, which can't receive
+    /// them. They must soon reach other clients, regardless of which node is elected and which node received the push.
+    @Test func clientsOfAPartitionedLeaderAreSkipped() {
         let places = [("l", one), ("m", other)]
         let lost = places.map { _ in connect(leader) }
         let next = places.map { connect($0.1) }
@@ -77,12 +77,13 @@ import Testing
         cluster.run(milliseconds: 2000)
         for client in lost {
             #expect(
-                take(client, leader) == "" && cluster.machines[leader].closed.contains(client.rawValue), "they have to ask again")
+                take(client, leader) == "" && cluster.machines[leader].closed.contains(client.rawValue),
+                "the clients must reconnect and retry")
         }
     }
 
-    /// Who has waited longest is served first, also by a new leader.
-    @Test func theOrderOutlivesTheLeader() {
+    /// The client that has been blocked longest is served first, even by a new leader.
+    @Test func blockingOrderSurvivesAFailover() {
         let waiting = [one, other, one].map { (client: connect($0), machine: $0) }
         for (client, machine) in waiting { send("BLPOP l 0", client, machine) }
         cluster.crash(leader)
@@ -95,8 +96,8 @@ import Testing
         }
     }
 
-    /// A node that is cut off for a while: what it may have got waits for it, and others get the rest.
-    @Test func aNodeThatIsCutOffLosesNothing() {
+    /// During a partition, the element that the node may have delivered stays reserved for it. Other clients get later elements.
+    @Test func aTemporaryPartitionLosesNoElement() {
         let (far, next, pusher) = (connect(one), connect(other), connect(leader))
         send("BLPOP l 0", far, one)
         send("BLPOP l 0", next, other)
@@ -111,9 +112,9 @@ import Testing
         #expect(take(far, one) == BlockingTests.x)
     }
 
-    /// The reply has left, and the node is cut off before it could say so: the element is not given out again, but for a node that is silent for
-    /// half a minute.
-    @Test(.long, arguments: [false, true]) func whatANodeMayHaveHandedOverStays(_ isForEver: Bool) {
+    /// The node sends the reply and is partitioned before it can confirm the delivery. The element is redelivered only if the
+    /// node stays unreachable for 30 seconds.
+    @Test(.long, arguments: [false, true]) func anUnconfirmedDeliveryIsRequeuedOnlyAfterALongPartition(_ isForEver: Bool) {
         let (far, next, pusher) = (connect(one), connect(other), connect(leader))
         send("BLPOP l 0", far, one)
         send("BLPOP l 0", next, other)
@@ -139,9 +140,10 @@ import Testing
         }
     }
 
-    /// A client that sends nothing more may be gone altogether. What it was sent then goes back, but for what a worker finds in its own list.
+    /// A client that has half-closed its connection may have disconnected. Its element is then requeued, unless BLMOVE has put it
+    /// in the worker's own list.
     @Test(arguments: [("BLPOP l 0", false, 0), ("BLPOP l 0", true, 1), ("BLMOVE l own LEFT LEFT 0", true, 0)])
-    func whatNobodyReceivesGoesBack(_ command: String, _ isGone: Bool, _ left: Int) {
+    func anUndeliveredElementIsRequeued(_ command: String, _ isGone: Bool, _ left: Int) {
         let (client, pusher) = (connect(one), connect(leader))
         send("RPUSH l x", pusher, leader)
         let machine = cluster.machines[one]
@@ -154,8 +156,8 @@ import Testing
         #expect(take(pusher, leader) == ":1\r\n:\(left)\r\n")
     }
 
-    /// What was handed over is the client's when its own reply has left, however much stands behind that.
-    @Test func whatStandsBehindAReplyTakesNothingBack() throws {
+    /// An element counts as delivered once its own reply is sent, even if later replies are still buffered.
+    @Test func unsentLaterRepliesDoNotRequeueADeliveredElement() throws {
         let (client, pusher) = (connect(one), connect(leader))
         let machine = cluster.machines[one]
         send("RPUSH l x", pusher, leader)
@@ -173,8 +175,8 @@ import Testing
         #expect(take(pusher, leader) == ":0\r\n")
     }
 
-    /// RESET ends what the state knows of a client, but takes nothing from it that it was given before.
-    @Test func whatWasGivenBeforeAResetStaysGiven() {
+    /// RESET clears the client's replicated state, but doesn't undo earlier deliveries.
+    @Test func resetDoesNotRequeueDeliveredElements() {
         let (client, pusher) = (connect(one), connect(leader))
         send("RPUSH l x y z", pusher, leader)
         cluster.send("BLPOP l 0\r\nRESET\r\nBLPOP l 0\r\nRESET\r\n", client, cluster.machines[one])
@@ -184,8 +186,8 @@ import Testing
         #expect(take(pusher, leader) == ":3\r\n:1\r\n")
     }
 
-    /// Links that break and are back at once change nothing.
-    @Test func shortBreaksAreNoAbsence() {
+    /// A link that breaks and reconnects at once has no effect on blocked clients.
+    @Test func aBriefDisconnectDoesNotMarkANodeAbsent() {
         let (first, second, pusher) = (connect(one), connect(other), connect(leader))
         send("BLPOP l 0", first, one)
         send("BLPOP l 0", second, other)
@@ -196,8 +198,8 @@ import Testing
         #expect(take(second, other) == "")
     }
 
-    /// KV.ONCE: the node that waited for a client dies, and the client asks another one.
-    @Test func onceIsOnceWhateverDies() {
+    /// The node of a blocked client crashes, and the client retries its KV.ONCE on another node.
+    @Test func onceBlockingPopExecutesOnceAcrossANodeCrash() {
         let (first, second, pusher) = (connect(one), connect(other), connect(leader))
         send("KV.ONCE a BLPOP l 0", first, one)
         cluster.crash(one)
@@ -209,7 +211,7 @@ import Testing
         #expect(take(pusher, leader) == ":2\r\n:1\r\n")
     }
 
-    /// What is pipelined behind a command that waits is carried out behind it; KV.ONCE of a command that does not wait holds nothing up.
+    /// Commands pipelined after a blocked command execute after it. KV.ONCE of a non-blocking command doesn't stall the pipeline.
     @Test func pipelinesKeepTheirOrder() {
         let (client, pusher) = (connect(one), connect(leader))
         send("KV.ONCE a BLPOP l 0\r\nKV.ONCE b INCR n\r\nGET n\r\nLLEN l", client, one)

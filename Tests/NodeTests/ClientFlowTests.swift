@@ -6,7 +6,7 @@ import Testing
 
 @testable import Node
 
-/// What a node reads from its clients and works ahead of them, and that nothing of it is lost.
+/// Client flow control: backpressure on input and replies, without losing either.
 @Suite struct ClientFlowTests {
     private static func command(_ words: [String]) -> String {
         "*\(words.count)\r\n" + words.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
@@ -25,7 +25,7 @@ import Testing
 
     // MARK: reading
 
-    @Test(arguments: ["GET a", "PING"]) func clientsCanWaitOnlyWhileWritesGatherAndNobodyAsksForMore(_ other: String) throws {
+    @Test(arguments: ["GET a", "PING"]) func clientPollingIsDeferredOnlyWhileWritesAloneAreBatched(_ other: String) throws {
         let (cluster, machine) = try start(3)
         cluster.run(milliseconds: 600)
         cluster.isDiskRunning = false
@@ -39,8 +39,8 @@ import Testing
         #expect(canWait(after: other) == false)
     }
 
-    /// Else its close goes unseen: it keeps its place in the line, and what it sent is carried out at the next push.
-    @Test func aClientThatWaitsForDataIsReadHoweverMuchItSends() throws {
+    /// Otherwise the node would miss a disconnect: the client would stay queued, and the next push would execute its commands.
+    @Test func readingNeverPausesForABlockedClient() throws {
         let (cluster, machine) = try start { $0.limits.clientWaitingBytesMax = 10 }
         let client = cluster.connect(machine)
         cluster.send("BLPOP queue 0\r\nSET key \(String(repeating: "v", count: 100))\r\n", client, machine)
@@ -48,11 +48,11 @@ import Testing
         #expect(machine.node?.components.blocked.count == 1 && cluster.unread.isEmpty)
     }
 
-    /// What the command in front waits for, and how that ends.
+    /// The reason why the connection's first command waits.
     enum Wait: CaseIterable { case reply, selection, unknownCommand, pause, room }
 
-    /// Whatever a connection had to wait for: when more of its input is needed, it is read again.
-    @Test(arguments: Wait.allCases) func aCommandThatIsCutIsReadToItsEndAfterAWait(_ wait: Wait) throws {
+    /// After any kind of wait, reading resumes when the node needs more input.
+    @Test(arguments: Wait.allCases) func readingResumesForAnIncompleteCommandAfterAWait(_ wait: Wait) throws {
         let (cluster, machine) = try start { if wait == .room { $0.limits.proposalBytesMax = 1000 } }
         let (client, other) = (cluster.connect(machine), cluster.connect(machine))
         cluster.isDiskRunning = false
@@ -78,7 +78,7 @@ import Testing
         let cut = large.utf8.index(large.utf8.startIndex, offsetBy: 1_200_000)
         cluster.send(begin + String(large[..<cut]), client, machine)
         cluster.settle()
-        #expect(cluster.unread.contains(client.rawValue), "more than 1 MiB waits behind a command that waits")
+        #expect(cluster.unread.contains(client.rawValue), "more than 1 MiB is buffered after a waiting command")
         cluster.isDiskRunning = true
         cluster.run(milliseconds: 60)
         #expect(!cluster.unread.contains(client.rawValue), "only more input can complete the command")
@@ -88,8 +88,8 @@ import Testing
         #expect(cluster.unread.isEmpty)
     }
 
-    /// Most libraries read no reply before they have sent a whole pipeline.
-    @Test func aClientThatDoesNotReadYetIsReadToTheEndOfItsPipeline() throws {
+    /// Most client libraries send the whole pipeline before they read a reply.
+    @Test func theWholePipelineOfASlowReaderIsRead() throws {
         let (cluster, machine) = try start()
         let client = cluster.connect(machine)
         cluster.send(ClientFlowTests.command("SET", "page", String(repeating: "p", count: 100_000)), client, machine)
@@ -102,12 +102,12 @@ import Testing
             cluster.settle()
             #expect(!cluster.unread.contains(client.rawValue))
         }
-        // Ahead by a little, not by 6 GB.
+        // The node buffers a few replies, not all 6 GB.
         #expect(try #require(machine.node?.output(of: client)).count < 2 << 20)
         #expect(!machine.closed.contains(client.rawValue))
     }
 
-    @Test func inputThatOnlyTheClientCanShortenHasALimit() throws {
+    @Test func incompleteCommandsAndSlowReadersHitTheInputLimit() throws {
         let (cluster, machine) = try start { $0.limits.clientInputBytesMax = 3 << 20 }
         let (cut, deaf) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("*2\r\n$3\r\nGET\r\n$500000000\r\n", cut, machine)
@@ -119,16 +119,16 @@ import Testing
             cluster.send(part, cut, machine)
             cluster.send(part, deaf, machine)
             cluster.settle()
-            #expect(cluster.unread.isEmpty, "what only the client can end does not pause reading")
+            #expect(cluster.unread.isEmpty, "reading doesn't pause when only the client can end the wait")
         }
         #expect(machine.closed == [cut.rawValue, deaf.rawValue])
         #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and contain no complete command") })
         #expect(machine.lines.contains { $0.contains("over the limit of 3145728, and it does not read its replies") })
     }
 
-    // MARK: working ahead
+    // MARK: reply backpressure
 
-    @Test func readsGoNoFurtherThanTheirClientReads() throws {
+    @Test func readsPauseUntilTheClientConsumesItsReplies() throws {
         let (cluster, machine) = try start(3)
         let client = cluster.connect(machine)
         let other = cluster.connect(machine)
@@ -137,7 +137,7 @@ import Testing
         cluster.run(milliseconds: 20)
         _ = cluster.take(client, machine)
         cluster.deaf = [client.rawValue]
-        // Some wait in the input, others were confirmed already.
+        // Some reads are still in the input buffer; others already have their read index.
         cluster.send(String(repeating: "GET value\r\n", count: 50) + "INCR last\r\nPING\r\n", client, machine)
         cluster.run(milliseconds: 20)
         let output = try #require(machine.node?.output(of: client))
@@ -150,8 +150,8 @@ import Testing
         #expect(cluster.take(client, machine) == String(repeating: "$400000\r\n\(value)\r\n", count: 50) + ":1\r\n+PONG\r\n")
     }
 
-    /// Through the log a command can't be taken back: only as many go ahead as their replies allow, and all of those are delivered.
-    @Test(arguments: ["LPOP", "GETDEL", "GET"]) func nothingThatWasExecutedIsThrownAway(_ name: String) throws {
+    /// A proposed command can't be withdrawn. The node limits proposals by their reply sizes and delivers every reply.
+    @Test(arguments: ["LPOP", "GETDEL", "GET"]) func repliesOfExecutedCommandsAreNeverDropped(_ name: String) throws {
         let (cluster, machine) = try start { $0.limits.clientOutputBytesMax = 4 << 20 }
         let client = cluster.connect(machine)
         let job = String(repeating: "j", count: 300_000)
@@ -165,7 +165,7 @@ import Testing
         cluster.send(
             "INCR n\r\n" + (0..<80).map { name == "LPOP" ? "LPOP jobs\r\n" : "\(name) job\($0)\r\n" }.joined(), client, machine)
         cluster.run(milliseconds: 50)
-        // 16 go without a look, as nothing is known of this connection's replies, and three more fit; then it has to read.
+        // The first 16 are proposed while the reply size is still unknown, and three more fit. Then the client must read.
         let output = try #require(machine.node?.output(of: client))
         #expect(output.count < 20 * 300_100 && output.count > 4 << 20)
         cluster.run(milliseconds: 1000)
@@ -176,8 +176,8 @@ import Testing
         #expect(cluster.take(client, machine) == ":1\r\n" + expected)
     }
 
-    /// Programs that load data often read nothing at all.
-    @Test(.long) func writesWithShortRepliesGoOnWithoutAReader() throws {
+    /// Bulk loaders often never read their replies.
+    @Test(.long) func writesWithShortRepliesContinueForASlowReader() throws {
         let (cluster, machine) = try start()
         let client = cluster.connect(machine)
         cluster.deaf = [client.rawValue]
@@ -192,7 +192,7 @@ import Testing
         #expect(try #require(machine.node?.output(of: client)).count > 1 << 20)
     }
 
-    @Test func whoWatchesAndDoesNotReadIsClosed() throws {
+    @Test func aMonitorThatDoesNotReadIsClosed() throws {
         let (cluster, machine) = try start { $0.limits.clientOutputBytesMax = 100_000 }
         let (monitor, client) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("MONITOR\r\n", monitor, machine)
@@ -208,7 +208,7 @@ import Testing
 
     // MARK: large commands
 
-    @Test func othersAreServedBetweenThePiecesOfALargeCommand() throws {
+    @Test func otherClientsAreServedBetweenFragmentsOfALargeCommand() throws {
         let (cluster, machine) = try start(3) {
             $0.limits.unfragmentedBytesMax = 1000
             $0.limits.pieceBytesMax = 1000
@@ -217,7 +217,7 @@ import Testing
         let (large, other) = (cluster.connect(machine), cluster.connect(machine))
         let value = String(repeating: "v", count: 100_000)
         cluster.send(ClientFlowTests.command("SET", "large", value) + "INCR behind\r\n", large, machine)
-        // The next large one waits for the first; what is small does not.
+        // A second large command waits for the first; a small one doesn't.
         let next = cluster.connect(machine)
         cluster.send(ClientFlowTests.command("SET", "next", value), next, machine)
         cluster.settle(rounds: 6)
@@ -230,11 +230,11 @@ import Testing
             rounds += 1
         }
         #expect(answer == ":1\r\n")
-        #expect(cluster.take(large, machine) == "", "it is still on its way")
+        #expect(cluster.take(large, machine) == "", "the large command is still being replicated")
         cluster.run(milliseconds: 50)
         #expect(cluster.take(large, machine) == "+OK\r\n:1\r\n")
         #expect(cluster.take(next, machine) == "+OK\r\n")
-        // What has begun is carried out though its client leaves.
+        // A partly proposed command is executed even if its client disconnects.
         cluster.send(ClientFlowTests.command("SET", "last", value), large, machine)
         cluster.settle(rounds: 6)
         cluster.disconnect(large, machine)

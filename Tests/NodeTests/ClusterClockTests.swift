@@ -8,7 +8,7 @@ import Testing
         Now(instant: Instant(nanoseconds: milliseconds * 1_000_000), wall: WallTime(microseconds: wall * 1_000))
     }
 
-    @Test func aRightClockIsTaken() {
+    @Test func aCorrectClockIsUsed() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
         for step in 1...100 {
             let time = clock.time(now(UInt64(step), wall: 50_000 + Int64(step)), log: WallTime(microseconds: 1))
@@ -16,16 +16,16 @@ import Testing
         }
     }
 
-    /// A node whose clock is set right before it leads brings nothing of the wrong time into the log.
-    @Test func aClockThatWasSetRightIsTaken() {
+    /// If a node's clock is corrected before the node becomes leader, the wrong time never reaches the log.
+    @Test func aCorrectedClockIsUsed() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
         let log = WallTime(microseconds: 50_000_000)
         #expect(clock.time(now(10, wall: 3_650_000), log: log).milliseconds == 3_650_000)
         #expect(clock.time(now(20, wall: 50_020), log: log).milliseconds == 50_020 && clock.ahead == 0)
     }
 
-    /// Behind the log's time, time goes on a little slower until the clock has caught up.
-    @Test func timeNeitherGoesBackNorStandsStill() {
+    /// While the clock lags the log's time, cluster time advances slightly slower until the clock catches up.
+    @Test func timeNeverGoesBackOrStops() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
         let log = WallTime(microseconds: 50_000_000)
         var last = clock.time(now(0, wall: 40_000), log: log)
@@ -41,8 +41,8 @@ import Testing
         #expect(clock.ahead == 0)
     }
 
-    /// All clocks are ahead for a moment, and are set back: locks run out and waiting clients time out all the same.
-    @Test func timeLimitsHoldAfterAClockWasWrong() throws {
+    /// All clocks briefly jump ahead and are set back. Locks still expire, and blocked clients still time out.
+    @Test func expiryAndTimeoutsWorkAfterClocksAreSetBack() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -68,7 +68,7 @@ import Testing
         #expect(cluster.take(waiting, machine) == "*-1\r\n")
     }
 
-    /// Milliseconds that the time of a new entry is ahead of the true time.
+    /// How far a new entry's timestamp is ahead of the true time, in milliseconds.
     private func error(of cluster: MiniCluster) throws -> Int64 {
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test(arguments: [600_000, -600_000, 300, -300] as [Int64])
-    func aLeaderWhoseClockJumpsMovesNothing(by jump: Int64) throws {
+    func aClockJumpOnTheLeaderDoesNotMoveClusterTime(by jump: Int64) throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
         #expect(cluster.ask("SET lock me PX 1000", leader) == "+OK\r\n")
@@ -95,9 +95,9 @@ import Testing
         #expect(!cluster.ask("KV.STATUS", leader).contains("clock"))
     }
 
-    /// Whoever is elected after all were down, its first entry has the true time: also the time without any node has passed.
+    /// After a full outage, the first entry of any new leader has the true time, which includes the downtime.
     @Test(arguments: 0..<5, [600_000, -600_000] as [Int64])
-    func twoOfFiveStartWithWrongClocks(first: Int, by jump: Int64) throws {
+    func twoWrongClocksOfFiveAreOutvotedAtStartUp(first: Int, by jump: Int64) throws {
         let cluster = try MiniCluster(5)
         #expect(try error(of: cluster) == 0)
         for index in 0..<5 { cluster.crash(index) }
@@ -107,9 +107,9 @@ import Testing
         #expect(try error(of: cluster) == 0)
     }
 
-    /// Two clocks that differ outvote nobody: the one that jumped is told by the monotonic clock.
+    /// Two clocks that disagree form no majority. The monotonic clock shows which one jumped.
     @Test(arguments: [0, 1], [600_000, -600_000] as [Int64])
-    func aClockJumpsWhileANodeIsDown(place: Int, by jump: Int64) throws {
+    func aClockJumpIsDetectedWhileANodeIsDown(place: Int, by jump: Int64) throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         cluster.crash((leader + 2) % 3)
@@ -119,7 +119,7 @@ import Testing
         #expect(try error(of: cluster) == 0)
     }
 
-    @Test(arguments: [0, 1]) func ofTwoClocksThatDifferAtAStartTheEarlierCounts(wrong: Int) throws {
+    @Test(arguments: [0, 1]) func theEarlierOfTwoClocksIsUsedAtStartUp(wrong: Int) throws {
         let cluster = try MiniCluster(3)
         #expect(try error(of: cluster) == 0)
         for index in 0..<3 { cluster.crash(index) }
@@ -128,7 +128,7 @@ import Testing
         #expect(try error(of: cluster) == 0)
     }
 
-    @Test func readingsThatCameLateOutvoteNobody() {
+    @Test func delayedReadingsDoNotOutvoteACorrectClock() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
         let present = now(20_000, wall: 70_000)
         _ = clock.time(present, log: WallTime(microseconds: 0))

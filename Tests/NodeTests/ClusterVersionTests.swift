@@ -5,9 +5,9 @@ import Node
 import Storage
 import Testing
 
-/// Nodes of different releases in one cluster, upgraded one by one.
+/// Rolling upgrades: nodes of different releases in one cluster.
 @Suite struct ClusterVersionTests {
-    /// A release that knows one version more than this one.
+    /// A release that supports one more cluster version than the current one.
     private static let next = Release(name: "next", semantics: Release.current.semantics + [7])
     private static let version = ClusterVersion(rawValue: ClusterVersion.newest.rawValue + 1)
 
@@ -15,7 +15,7 @@ import Testing
         cluster.machines.compactMap { $0.node?.machine.clusterVersion }
     }
 
-    /// Starts a node again with another release.
+    /// Restarts a node with another release.
     private func install(_ release: Release, on index: Int, of cluster: MiniCluster) throws {
         cluster.crash(index)
         cluster.run(milliseconds: 300)
@@ -24,13 +24,13 @@ import Testing
         cluster.run(milliseconds: 1_500)
     }
 
-    @Test func aNewVersionCountsWhenAllNodesKnowIt() throws {
+    @Test func aNewVersionActivatesWhenAllNodesSupportIt() throws {
         let cluster = try MiniCluster(3)
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
         #expect(versions(cluster) == [.newest, .newest, .newest])
         for index in 0..<2 { try install(ClusterVersionTests.next, on: index, of: cluster) }
-        // And once back.
+        // Roll one node back.
         try install(.current, on: 0, of: cluster)
         #expect(versions(cluster) == [.newest, .newest, .newest])
         try install(ClusterVersionTests.next, on: 0, of: cluster)
@@ -40,7 +40,7 @@ import Testing
         #expect(cluster.ask("KV.MEMBER LIST", cluster.machines[0]).contains("next"))
     }
 
-    /// The leader stays while the others are upgraded twice.
+    /// The leader keeps running while the followers are upgraded twice.
     @Test func twoVersionsMayFollowEachOtherUnderOneLeader() throws {
         let later = Release(name: "later", semantics: ClusterVersionTests.next.semantics + [8])
         let last = Release(name: "last", semantics: later.semantics + [9])
@@ -56,8 +56,8 @@ import Testing
         #expect(versions(cluster).map(\.rawValue) == [UInt8](repeating: ClusterVersionTests.version.rawValue + 2, count: 3))
     }
 
-    /// Its log says what it can't carry out.
-    @Test(arguments: [false, true]) func whoGoesBackTooLateEndsAndSaysWhy(withStateFile: Bool) throws {
+    /// Its log contains a cluster version that it doesn't support.
+    @Test(arguments: [false, true]) func aNodeDowngradedAfterActivationReportsAnError(withStateFile: Bool) throws {
         let cluster = try MiniCluster(3) { $0.release = ClusterVersionTests.next }
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 1_000)
@@ -68,7 +68,7 @@ import Testing
         cluster.configure = { $0.release = .current }
         try cluster.start(machine)
         cluster.run(milliseconds: 1_500)
-        // Where it does not know yet what is committed, the others tell it.
+        // If it doesn't know yet that the new version is committed, it learns that from its peers.
         #expect(machine.exit == 1 || !withStateFile)
         #expect(machine.lines.contains { $0.contains("start the newer release again") })
         #expect(machine.node?.raft.leader == nil)
@@ -79,8 +79,8 @@ import Testing
         #expect(cluster.ask("SET a 1", machine) == "+OK\r\n")
     }
 
-    /// It was away while the others were upgraded, and knows nothing of the version yet.
-    @Test func anOldReleaseIsRefusedOnceTheVersionCounts() throws {
+    /// The new node was not part of the upgrade and doesn't know the active version yet.
+    @Test func anOldReleaseIsRejectedOnceTheVersionIsActive() throws {
         let cluster = try MiniCluster(3)
         #expect(cluster.elect() >= 0)
         cluster.run(milliseconds: 300)
@@ -100,7 +100,7 @@ import Testing
         #expect(versions(cluster).prefix(2) == [ClusterVersionTests.version, ClusterVersionTests.version])
     }
 
-    @Test func aNodeByItselfHasItsNewestVersion() throws {
+    @Test func aSingleNodeActivatesItsNewestVersion() throws {
         let cluster = try MiniCluster(1) { $0.release = ClusterVersionTests.next }
         #expect(cluster.elect() == 0)
         cluster.run(milliseconds: 100)

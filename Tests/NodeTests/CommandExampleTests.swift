@@ -3,13 +3,13 @@ import Foundation
 import RESP
 import Testing
 
-/// The examples on the pages of docs/reference/commands are true: a new node for each page, and each reply as redis-cli shows it.
+/// Runs the example of each page in docs/reference/commands on a new node, and compares the replies in redis-cli's format.
 @Suite struct CommandExampleTests {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().appending(path: "docs/reference/commands")
 
     @Test(arguments: try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted())
-    func examplesAreTrue(_ page: String) throws {
+    func examplesMatchActualReplies(_ page: String) throws {
         let text = try String(contentsOf: CommandExampleTests.folder.appending(path: page), encoding: .utf8)
         let parts = text.components(separatedBy: "```\n")
         let example = try #require(parts.count == 3 ? parts[1] : nil, "one example between lines of ```")
@@ -31,7 +31,7 @@ import Testing
         #expect(shown == example)
     }
 
-    /// A reply of protocol 2 in redis-cli's words.
+    /// Formats a RESP2 reply as redis-cli does.
     private static func text(of reply: Reply, indentation: Int) -> String {
         switch reply {
         case .error: return "(error) \(reply.text ?? "")\n"

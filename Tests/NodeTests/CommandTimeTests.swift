@@ -4,7 +4,7 @@ import Testing
 @testable import Node
 
 @Suite struct CommandTimeTests {
-    /// Reads run further ahead of the clock than the time that passes before the next write, whose entry has an earlier timestamp.
+    /// Reads advance TIME by more than the clock advances before the next write, so that write's entry has an earlier timestamp.
     @Test func timeIncreasesAcrossReadsWritesAndAFailover() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()

@@ -2,7 +2,7 @@ import Base
 import Node
 import Testing
 
-/// SLOWLOG, LATENCY, MEMORY, CLIENT PAUSE: what a node tells of itself and how it holds its clients.
+/// SLOWLOG, LATENCY, MEMORY, MONITOR, CLIENT PAUSE and other diagnostic and administrative commands.
 @Suite struct DiagnosisTests {
     private func single() throws -> (MiniCluster, MiniCluster.Machine, ConnectionID) {
         let cluster = try MiniCluster(1)
@@ -17,7 +17,7 @@ import Testing
         return cluster.take(client, machine)
     }
 
-    @Test func theSlowLogKeepsWhatTookLongToAnswer() throws {
+    @Test func theSlowLogRecordsSlowCommands() throws {
         let (cluster, machine, client) = try single()
         #expect(call("SET quick 1", cluster, machine, client) == "+OK\r\n")
         #expect(call("SLOWLOG LEN", cluster, machine, client) == ":0\r\n")
@@ -65,7 +65,7 @@ import Testing
         #expect(call("SLOWLOG GET 1", cluster, machine, client).contains("$23\r\n... (11 more arguments)\r\n"))
     }
 
-    @Test func latenciesAreKeptByEventWhenTheyAreOverTheThreshold() throws {
+    @Test func latencyEventsOverTheThresholdAreRecorded() throws {
         let (cluster, machine, client) = try single()
         #expect(call("LATENCY LATEST", cluster, machine, client) == "*0\r\n")
         #expect(call("LATENCY GRAPH command", cluster, machine, client) == "-ERR No samples available for event 'command'\r\n")
@@ -95,7 +95,7 @@ import Testing
         #expect(call("LATENCY LATEST", cluster, machine, client) == "*0\r\n")
     }
 
-    @Test func timesOfCommandsAreCountedInPowersOfTwo() throws {
+    @Test func latencyHistogramsUsePowerOfTwoBuckets() throws {
         let (cluster, machine, client) = try single()
         for wait in [1, 1, 10] {
             cluster.isDiskRunning = false
@@ -131,12 +131,12 @@ import Testing
         let stamp = first.dropFirst().prefix { $0 != " " }.split(separator: ".")
         #expect(stamp.count == 2 && stamp[1].count == 6)
         #expect(seen("GET k").hasSuffix("\"GET\" \"k\"\r\n"))
-        #expect(seen("SELECT 3").contains(" [3 "), "shown when it is done")
+        #expect(seen("SELECT 3").contains(" [3 "), "SELECT is shown after it has executed")
         #expect(seen("PING").contains(" [3 "))
         #expect(seen("AUTH default secret").hasSuffix("\"AUTH\" \"(redacted)\" \"(redacted)\"\r\n"))
         #expect(seen("HELLO 2 SETNAME me AUTH default secret").hasSuffix("\"AUTH\" \"(redacted)\" \"(redacted)\"\r\n"))
         #expect(seen("CONFIG GET maxmemory") == "", "administrative commands are not shown")
-        #expect(seen("NOSUCH") == "", "nor what is no command")
+        #expect(seen("NOSUCH") == "", "unknown commands are not shown")
         let long = seen("SET k " + String(repeating: "x", count: 5000))
         #expect(long.hasSuffix("\(String(repeating: "x", count: 10))\"... (904 more bytes)\r\n"))
         #expect(call("CLIENT LIST", cluster, machine, client).contains(" flags=O "))
@@ -146,7 +146,7 @@ import Testing
         #expect(seen("GET k") == "")
     }
 
-    @Test func monitorsThatGoAreForgotten() throws {
+    @Test func disconnectedMonitorsAreRemoved() throws {
         let (cluster, machine, client) = try single()
         let monitor = cluster.connect(machine)
         let other = cluster.connect(machine)
@@ -159,7 +159,7 @@ import Testing
         #expect(cluster.take(monitor, machine) == "")
     }
 
-    @Test func whatRedisHasAndANodeHasNotIsSaid() throws {
+    @Test func unsupportedAndInvalidCommandsReturnClearErrors() throws {
         let (cluster, machine, client) = try single()
         func answer(_ command: String) -> String { call(command, cluster, machine, client) }
         #expect(answer("AUTH default x") == "+OK\r\n")
@@ -171,7 +171,7 @@ import Testing
         #expect(answer("MIGRATE 127.0.0.1 1 k 0 10").hasPrefix("-ERR MIGRATE is not supported"))
     }
 
-    @Test func shutdownEndsTheNodeAndItsOptionsAreChecked() throws {
+    @Test func shutdownChecksItsOptionsAndStopsTheNode() throws {
         let (cluster, machine, client) = try single()
         #expect(call("SHUTDOWN ABORT", cluster, machine, client) == "-ERR No shutdown in progress.\r\n")
         for wrong in ["SAVE NOSAVE", "ABORT NOW", "SOON"] {
@@ -184,7 +184,7 @@ import Testing
         #expect(machine.exit == 0)
     }
 
-    @Test func rewritingTheLogIsAStateFile() throws {
+    @Test func bgrewriteaofWritesAStateFile() throws {
         let (cluster, machine, client) = try single()
         _ = call("SET k 1", cluster, machine, client)
         #expect(call("INFO persistence", cluster, machine, client).contains("rdb_saves:0"))
@@ -200,7 +200,7 @@ import Testing
         return nil
     }
 
-    @Test func infoTellsRatesPeaksAndWhatExpired() throws {
+    @Test func infoReportsRatesPeaksAndExpiredFields() throws {
         let (cluster, machine, client) = try single()
         #expect(try #require(figure("instantaneous_ops_per_sec", call("INFO stats", cluster, machine, client))) <= 10)
         _ = call("SET large \(String(repeating: "x", count: 10_000))", cluster, machine, client)
@@ -209,7 +209,7 @@ import Testing
             cluster.run(milliseconds: 10)
         }
         let rate = try #require(figure("instantaneous_ops_per_sec", call("INFO stats", cluster, machine, client)))
-        #expect(rate > 50 && rate <= 110, "a hundred in a second")
+        #expect(rate > 50 && rate <= 110, "about 100 commands per second")
         let before = call("INFO memory", cluster, machine, client)
         _ = call("DEL large", cluster, machine, client)
         _ = call("MEMORY PURGE", cluster, machine, client)
@@ -221,16 +221,17 @@ import Testing
         cluster.run(milliseconds: 3000)
         let info = call("INFO stats", cluster, machine, client)
         #expect(figure("expired_subkeys", info) == 1)
-        #expect(try #require(figure("instantaneous_ops_per_sec", info)) <= 5, "what was done seconds ago is over")
+        #expect(try #require(figure("instantaneous_ops_per_sec", info)) <= 5, "the rate excludes commands from seconds ago")
     }
 
-    @Test func aPauseHoldsWritesOrEverythingUntilItsEnd() throws {
+    @Test func clientPauseHoldsWritesOrAllCommandsUntilItEnds() throws {
         let (cluster, machine, client) = try single()
         let other = cluster.connect(machine)
         _ = call("SET k 1", cluster, machine, client)
         #expect(call("CLIENT PAUSE 100 WRITE", cluster, machine, client) == "+OK\r\n")
         #expect(call("INCR k", cluster, machine, other) == "")
-        #expect(call("INFO clients", cluster, machine, client).contains("blocked_clients:1\r\n"), "who waits is counted")
+        #expect(
+            call("INFO clients", cluster, machine, client).contains("blocked_clients:1\r\n"), "paused clients count as blocked")
         #expect(call("GET k", cluster, machine, client) == "$1\r\n1\r\n")
         cluster.run(milliseconds: 99)
         #expect(cluster.take(other, machine) == "")
@@ -247,7 +248,7 @@ import Testing
         #expect(call("CLIENT PAUSE 1 SOME", cluster, machine, client) == "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n")
     }
 
-    @Test func aConnectionThatIsPausedMayClose() throws {
+    @Test func aPausedCommandIsDroppedWhenItsClientDisconnects() throws {
         let (cluster, machine, client) = try single()
         let other = cluster.connect(machine)
         _ = call("CLIENT PAUSE 50", cluster, machine, client)
@@ -257,7 +258,7 @@ import Testing
         #expect(call("EXISTS k", cluster, machine, client) == ":0\r\n")
     }
 
-    @Test func memoryIsToldOfKeysAndOfTheNode() throws {
+    @Test func memoryReportsKeyUsageAndNodeStatistics() throws {
         let (cluster, machine, client) = try single()
         #expect(call("MEMORY USAGE nothing", cluster, machine, client) == "$-1\r\n")
         _ = call("SET k 1\r\nRPUSH l a b c", cluster, machine, client)
@@ -268,7 +269,7 @@ import Testing
         #expect(call("MEMORY DOCTOR", cluster, machine, client).contains("little memory"))
     }
 
-    @Test func whatTheNodeAnswersItselfIsCountedLikeTheRest() throws {
+    @Test func localCommandsAreCountedInCommandStatistics() throws {
         let (cluster, machine, client) = try single()
         _ = call("CONFIG RESETSTAT", cluster, machine, client)
         _ = call("PING\r\nCLIENT ID\r\nCLIENT NO-TOUCH maybe\r\nCOMMAND GETKEYS nosuch x", cluster, machine, client)
@@ -298,7 +299,7 @@ import Testing
         }
     }
 
-    @Test func theSlowLogHoldsWhatTheNodeAnswersItselfAndNoPasswords() throws {
+    @Test func theSlowLogRecordsLocalCommandsAndRedactsPasswords() throws {
         let (cluster, machine, client) = try single()
         _ = call("CONFIG SET slowlog-log-slower-than 100000", cluster, machine, client)
         cluster.send("DEBUG SLEEP 0.2\r\n", client, machine)
@@ -317,7 +318,7 @@ import Testing
         #expect(call("CONFIG SET requirepass ''", cluster, machine, client) == "+OK\r\n")
     }
 
-    @Test func whatIsDroppedIsFreedAlsoWhenNothingFollows() throws {
+    @Test func flushedValuesAreFreedOnAnIdleNode() throws {
         let (cluster, machine, client) = try single()
         let before = try #require(figure("used_memory", call("INFO memory", cluster, machine, client)))
         for part in 0..<20 {
@@ -330,7 +331,7 @@ import Testing
         #expect(after <= before + 10_000, "\(before) before, \(after) after")
     }
 
-    @Test func parametersForTestsAreShownToWhoNamesThem() throws {
+    @Test func hiddenParametersAreShownOnlyByExactName() throws {
         let (cluster, machine, client) = try single()
         #expect(!call("CONFIG GET *", cluster, machine, client).contains("key-load-delay"))
         #expect(call("CONFIG GET key-*", cluster, machine, client) == "*0\r\n")
@@ -339,7 +340,7 @@ import Testing
             call("CONFIG GET *aveof", cluster, machine, client) == "*2\r\n$7\r\nslaveof\r\n$0\r\n\r\n")
     }
 
-    @Test func theReplyAfterSkipIsNotGivenWhoeverWouldGiveIt() throws {
+    @Test func clientReplySkipWorksForEveryKindOfCommand() throws {
         let (cluster, machine, client) = try single()
         for skipped in ["PING one", "GET k", "SET k 1", "NOSUCH", "ECHO", "CONFIG SET hll-sparse-max-bytes 100"] {
             #expect(
@@ -350,7 +351,7 @@ import Testing
         #expect(call("CLIENT REPLY SKIP\r\nRESET\r\nPING", cluster, machine, client) == "+RESET\r\n+PONG\r\n")
     }
 
-    @Test func replicationOfRedisIsRefusedWithTheReason() throws {
+    @Test func redisReplicationCommandsAreRejectedWithAReason() throws {
         let (cluster, machine, client) = try single()
         for command in ["REPLICAOF a 1", "SLAVEOF NO ONE", "PSYNC ? -1", "SYNC", "REPLCONF", "FAILOVER"] {
             let answer = call(command, cluster, machine, client)

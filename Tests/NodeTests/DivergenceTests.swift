@@ -15,7 +15,7 @@ import Testing
         return (cluster, leader)
     }
 
-    /// Adds a key to one replica, and has it write a state file with that key.
+    /// Adds a key to one replica, and makes it write a state file with that key.
     private func corrupt(_ machine: MiniCluster.Machine, key: StaticString = "stray", _ cluster: MiniCluster) throws {
         try #require(machine.node?.machine.corrupt(key: ByteView(key), database: 0) == true)
         #expect(cluster.ask("SAVE", machine) == "+OK\r\n")

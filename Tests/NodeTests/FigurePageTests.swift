@@ -3,7 +3,7 @@ import Testing
 
 @testable import Node
 
-/// docs/reference/figures.md says what each figure means.
+/// docs/reference/figures.md describes every INFO field.
 @Suite struct FigurePageTests {
     private static let path = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent().appending(path: "docs/reference/figures.md")
@@ -52,17 +52,17 @@ import Testing
         return text
     }
 
-    /// `CORACLE_REWRITE=1 swift test --filter PageTests` writes the page anew; read the difference before you commit it.
+    /// `CORACLE_REWRITE=1 swift test --filter PageTests` regenerates the page. Review the diff before you commit it.
     @Test func thePageIsCurrent() throws {
         let text = FigurePageTests.text
         if ProcessInfo.processInfo.environment["CORACLE_REWRITE"] == "1" {
             try text.write(to: FigurePageTests.path, atomically: true, encoding: .utf8)
         }
         let isCurrent = try String(contentsOf: FigurePageTests.path, encoding: .utf8) == text
-        #expect(isCurrent, "docs/reference/figures.md is old: CORACLE_REWRITE=1 swift test --filter PageTests writes it again")
+        #expect(isCurrent, "docs/reference/figures.md is out of date: run CORACLE_REWRITE=1 swift test --filter PageTests")
     }
 
-    @Test func everyFigureHasOneNameAndAMeaning() {
+    @Test func everyFieldHasAUniqueNameAndADescription() {
         let figures = FigureSection.all.flatMap(\.figures) + FigureSection.besides
         #expect(Set(figures.map(\.name)).count == figures.count)
         for figure in figures where figure.kind != .constant { #expect(!figure.help.isEmpty, "\(figure.name)") }

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Node
 
-/// INFO, KV.STATUS and MEMORY STATS are read by programs: every name, its place, and the form of its value.
+/// Applications parse INFO, KV.STATUS and MEMORY STATS, so field names, their order and the value formats must stay stable.
 @Suite struct FigureTests {
-    /// Replies of a leader of three, with every number as 0.
+    /// Replies from the leader of three nodes, with every number replaced by 0.
     private static func replies(to commands: [String]) throws -> String {
         let cluster = try MiniCluster(3) { options in
             options.server.clientAddress = "127.0.0.1"
@@ -34,8 +34,8 @@ import Testing
         #expect(text == FigureTests.info + "\n\n")
     }
 
-    @Test func statusAndMemoryKeepTheirs() throws {
-        // Names and values stand in turn: a text as its length and itself, an integer behind a colon.
+    @Test func statusAndMemoryStatsKeepTheirFields() throws {
+        // Names and values alternate. A string is preceded by its length, and an integer by a colon.
         let text = try FigureTests.replies(to: ["KV.STATUS", "MEMORY STATS"])
         let shown = text.replacing("$0\n", with: "").replacing("*0\n", with: "*\n").split(separator: "\n").joined(separator: " ")
         #expect(shown == FigureTests.status.split(separator: "\n").joined(separator: " "))

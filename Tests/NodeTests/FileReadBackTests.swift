@@ -6,7 +6,7 @@ import Testing
 
 @testable import Node
 
-/// No file is relied on before it was read back from the disk.
+/// A node relies on a file only after it has read it back from disk.
 @Suite struct FileReadBackTests {
     private func cluster(_ nodes: UInt32, _ configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
@@ -36,8 +36,8 @@ import Testing
         return cluster.take(client, machine)
     }
 
-    /// The next file whose name begins so loses a bit as soon as it has that name.
-    private func rotNext(_ prefix: String, on machine: MiniCluster.Machine, _ cluster: MiniCluster) {
+    /// Flips a bit in the next file that is published with this name prefix.
+    private func corruptNextFile(_ prefix: String, on machine: MiniCluster.Machine, _ cluster: MiniCluster) {
         cluster.published = { other, name in
             guard other === machine, name.text.hasPrefix(prefix) else { return }
             machine.disk.files[name]?[5_000] ^= 1
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test func aStateFileThatTheDiskDoesNotHaveTakesNoPlace() throws {
+    @Test func aStateFileThatFailsVerificationReplacesNothing() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -59,10 +59,10 @@ import Testing
         #expect(!call("KV.STATUS", machine, cluster).contains("warning"))
         for number in 1...3 {
             write(50, machine, cluster)
-            rotNext("state-", on: machine, cluster)
+            corruptNextFile("state-", on: machine, cluster)
             let reply = call("SAVE", machine, cluster)
             #expect(reply.contains("could not be written") && reply.contains("checksum"), "\(number): \(reply)")
-            #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log stay")
+            #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log are kept")
             #expect(node.components.store.files.map(\.name) == files)
         }
         #expect(machine.lines.contains { $0.contains("failed verification") })
@@ -71,7 +71,7 @@ import Testing
             info.contains("rdb_last_bgsave_status:err\r\n") && info.contains("storage_warning:writing the last state file failed")
         )
         #expect(call("KV.STATUS", machine, cluster).contains("writing the last state file failed"))
-        // The node went on, and starts from what it has.
+        // The node is still running, and can restart from its files.
         #expect(call("SET key1 new", machine, cluster) == "+OK\r\n")
         #expect(call("SAVE", machine, cluster) == "+OK\r\n")
         #expect(call("INFO persistence", machine, cluster).contains("storage_warning:\r\n"))
@@ -89,7 +89,7 @@ import Testing
         let machine = cluster.machines[0]
         for _ in 0..<3 {
             write(100, machine, cluster)
-            rotNext("state-", on: machine, cluster)
+            corruptNextFile("state-", on: machine, cluster)
             _ = call("SAVE", machine, cluster)
         }
         cluster.crash(0)
@@ -105,7 +105,7 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":90\r\n")
     }
 
-    @Test func aFileThatHoldsSomethingElseIsFound() throws {
+    @Test func aFileWithWrongContentsOrReadErrorsFailsVerification() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -113,7 +113,7 @@ import Testing
         #expect(call("SAVE", machine, cluster) == "+OK\r\n")
         let files = machine.stateFiles
         write(10, machine, cluster)
-        // Every checksum of an older file is right.
+        // Substitute an older file, whose checksums are all valid.
         cluster.published = { machine, name in machine.disk.files[name] = machine.disk.files[files[0]] }
         #expect(call("SAVE", machine, cluster).hasPrefix("-ERR"))
         #expect(machine.stateFiles == files)
@@ -125,8 +125,8 @@ import Testing
         #expect(call("SAVE", machine, cluster) == "+OK\r\n")
     }
 
-    /// The file that another node sent is loaded from the disk of the one that needs it; what it had before stays until then.
-    @Test func aFileThatWasFetchedIsReadBackToo() throws {
+    /// A fetched file is loaded from the receiver's disk. The receiver keeps its old files until the load succeeds.
+    @Test func aFetchedFileIsAlsoReadBack() throws {
         let cluster = try cluster(3) { $0.stateFiles.logBytesMin = 1 << 16 }
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -143,14 +143,14 @@ import Testing
         }
         try cluster.start(away)
         cluster.run(milliseconds: 30)
-        #expect(before.allSatisfy { away.disk.files[$0] != nil }, "what it had stays until there is something better")
+        #expect(before.allSatisfy { away.disk.files[$0] != nil }, "old files are kept until a valid replacement exists")
         cluster.run(milliseconds: 1_500)
         #expect(rotten == 2 && away.node?.stateFilesInstalled == 1)
         #expect(away.node?.machine.digest() == machine.node?.machine.digest())
     }
 
-    /// A pause after files of its own that went wrong, of minutes perhaps, is no reason to refuse the leader's.
-    @Test func aNodeWhoseOwnFilesGoWrongTakesTheLeaders() throws {
+    /// The backoff after failed local state files can last minutes. It must not delay fetching the leader's file.
+    @Test func saveBackoffDoesNotDelayFetchingTheLeadersFile() throws {
         let cluster = try cluster(3) { $0.stateFiles.logBytesMin = 1 << 16 }
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -164,21 +164,21 @@ import Testing
         #expect(away.node?.stateFilesInstalled == 1)
     }
 
-    @Test func aPartThatTheDiskDoesNotHaveIsNotReported() throws {
+    @Test func aPartThatFailsVerificationIsReportedMissing() throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
         let (machine, other) = (cluster.machines[leader], cluster.machines[(leader + 1) % 3])
         write(100, machine, cluster)
-        rotNext("part-", on: other, cluster)
+        corruptNextFile("part-", on: other, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
         let manifest = try #require(machine.node?.components.archive.items.last?.manifest)
         #expect(manifest.outcome == .partial && manifest.missing.map(\.node) == [other.id])
         #expect(manifest.missing.map(\.reason) == [.recordFailed])
         #expect(!other.disk.files.keys.contains { $0.text.hasPrefix("part-") })
-        // Nor is a manifest.
-        rotNext("cut-", on: machine, cluster)
+        // A manifest is verified too.
+        corruptNextFile("cut-", on: machine, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
         let item = try #require(machine.node?.components.archive.items.last)
@@ -186,7 +186,7 @@ import Testing
         #expect(machine.lines.contains { $0.contains("the manifest failed verification") })
     }
 
-    @Test func debugReloadReadsTheStateAsItIs() throws {
+    @Test func debugReloadVerifiesTheCurrentStateFile() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -195,12 +195,12 @@ import Testing
         #expect(call("DEBUG RELOAD", machine, cluster) == "+OK\r\n" && machine.stateFiles.count == 1)
         let node = try #require(machine.node)
         #expect(node.components.store.newest?.index == node.machine.appliedIndex)
-        // Nothing is new: the same file is read again, now that it has lost a bit.
+        // The state is unchanged, so the same file is read again, now with a flipped bit.
         let name = machine.stateFiles[0]
         machine.disk.files[name]?[5_000] ^= 1
         #expect(call("DEBUG RELOAD", machine, cluster).hasPrefix("-ERR Error trying to load the state file"))
         write(1, machine, cluster)
-        rotNext("state-", on: machine, cluster)
+        corruptNextFile("state-", on: machine, cluster)
         #expect(call("DEBUG RELOAD", machine, cluster).hasPrefix("-ERR Error trying to save the state"))
         #expect(call("DEBUG RELOAD NOW", machine, cluster).hasPrefix("-ERR DEBUG RELOAD only supports"))
         #expect(call("DEBUG RELOAD NOFLUSH MERGE", machine, cluster) == "+OK\r\n")

@@ -5,10 +5,10 @@ import Testing
 
 @testable import Node
 
-/// Errors that the simulator found, each in the smallest cluster that shows it.
+/// Regression tests for bugs that the simulator found, each reduced to a minimal cluster.
 @Suite struct FoundBySimulationTests {
-    @Test func whileTheDiskIsSlowAtTheStartNoDeadlineIsInThePast() throws {
-        // A deadline that has passed and that no turn moves keeps the driver spinning.
+    @Test func aSlowDiskAtStartUpLeavesNoDeadlineInThePast() throws {
+        // A deadline that stays in the past makes the driver busy-loop.
         for size in [1, 3] as [UInt32] {
             let cluster = try MiniCluster(size)
             cluster.isDiskRunning = false
@@ -33,9 +33,9 @@ import Testing
         }
     }
 
-    /// The second write was held back for the window of a voter that was late, and only the next heartbeat looked at the time.
+    /// The second write was held back for the window of a slow voter, and only the next heartbeat checked the timeout.
     @Test(arguments: [1, 2])
-    func aWriteDoesNotWaitForAHeartbeatWhereOneDiskStalls(distance: Int) throws {
+    func aWriteDoesNotWaitForAHeartbeatWhenOneDiskStalls(distance: Int) throws {
         let cluster = try MiniCluster(3) {
             ($0.raft.electionTimeoutMin, $0.raft.electionTimeoutMax) = (.milliseconds(1_000), .milliseconds(1_500))
             $0.raft.heartbeatInterval = .milliseconds(400)
@@ -48,8 +48,8 @@ import Testing
         #expect(cluster.ask("INCR n", cluster.machines[leader], milliseconds: 25) == ":2\r\n")
     }
 
-    @Test func whatTheAnnouncementOfACommitNeedsFromDiskIsRead() throws {
-        // With no room in the log cache the follower's entries have to be read back when its commit is announced.
+    @Test func uncachedEntriesAreReadFromDiskToAnnounceACommit() throws {
+        // With a tiny log cache, the leader must read the follower's entries from disk when it announces their commit.
         let cluster = try MiniCluster(3) {
             $0.raft.cacheBytesMax = 1
             $0.raft.thriftyGather = 10
@@ -60,7 +60,7 @@ import Testing
         for machine in cluster.machines where machine !== cluster.machines[leader] {
             let client = cluster.connect(machine)
             for _ in 1...30 {
-                // Gathered for the follower that a majority does not need, and then a command of its own.
+                // One write is batched for the follower that the quorum doesn't need. Then that follower proposes its own.
                 cluster.send("INCR a\r\n", first, cluster.machines[leader])
                 cluster.settle()
                 cluster.send("INCR n\(machine.id)\r\n", client, machine)
@@ -73,9 +73,9 @@ import Testing
         }
     }
 
-    /// A node sends its commands again to a new leader, and the link breaks in the middle; meanwhile it sees all of them applied, from entries of
-    /// the old leader, and goes on behind them.
-    @Test func commandsMayComeWithAGap() throws {
+    /// A node resends its commands to a new leader, and the link breaks partway. The node then sees all of them applied from the
+    /// old leader's entries, and continues with later command numbers.
+    @Test func theLeaderAcceptsAGapInForwardedCommandNumbers() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -104,7 +104,7 @@ import Testing
         #expect(other.exit == nil && cluster.machines[leader].exit == nil)
     }
 
-    @Test func aKeyMayLiveUntilTheEndOfTime() throws {
+    @Test func theMaximumExpiryTimeDoesNotOverflow() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -116,7 +116,7 @@ import Testing
         #expect(node.nextDeadline < .never)
     }
 
-    @Test func whatFollowsALocalCommandThatTakesTimeIsAnsweredBehindIt() throws {
+    @Test func commandsAfterASlowLocalCommandAreAnsweredInOrder() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -126,15 +126,15 @@ import Testing
             cluster.run(milliseconds: 200)
             #expect(cluster.take(client, machine) == "+OK\r\n+OK\r\n$1\r\n1\r\n:2\r\n+PONG\r\n", "\(slow)")
         }
-        // Input that can't be parsed is an error of its own, in its place.
+        // A protocol error is also reported in order.
         cluster.send("DEBUG SLEEP 0.02\r\n*x\r\n", client, machine)
         cluster.run(milliseconds: 200)
         #expect(cluster.take(client, machine).hasPrefix("+OK\r\n-ERR Protocol error"))
     }
 
-    /// A client that does not wait for replies, at a node that is cut off: what it asks in the very turn in which the node gives up its leader
-    /// is answered behind what it had asked before.
-    @Test func readsAreAnsweredInTheirOrderWhenALeaderIsLost() throws {
+    /// A client pipelines reads to a partitioned node. A read that arrives in the same turn in which the node gives up on its
+    /// leader must be answered after the earlier reads.
+    @Test func readsAreAnsweredInOrderWhenTheLeaderIsLost() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)

@@ -5,14 +5,14 @@ import Testing
 
 @testable import Node
 
-/// A part of the log can't be read any more while the node runs: what it did is in memory, and goes to a state file.
+/// Part of the log becomes unreadable while the node runs. Its effects are still in memory, so the node writes a state file.
 @Suite struct LogDamageTests {
     private func cluster(_ nodes: UInt32) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.pieceBytes = 4096
             options.stateFiles.chunkBytes = 8192
-            // Other nodes get older entries from the disk.
+            // Makes the leader read older entries from disk for its followers.
             options.raft.cacheBytesMax = 1 << 12
         }
     }
@@ -33,9 +33,9 @@ import Testing
         return cluster.take(client, machine)
     }
 
-    /// Changes a byte of the value with this number in the log.
+    /// Corrupts one byte of the value with this number in the log.
     ///
-    /// - Returns: the segment that has it.
+    /// - Returns: the segment that contains the value.
     @discardableResult
     private func damage(_ number: Int, _ machine: MiniCluster.Machine) throws -> FileName {
         let value = Array("value-\(number)-".utf8)
@@ -49,8 +49,8 @@ import Testing
         throw StorageError.system(file: "log", operation: "find", reason: "value \(number) is not there")
     }
 
-    /// Nobody else has what a single node has.
-    @Test func aSingleNodeGoesOnAndStartsAgain() throws {
+    /// A single node has no replica to recover from.
+    @Test func aSingleNodeKeepsRunningAndCanRestart() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -71,7 +71,7 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":301\r\n" && call("GET new", machine, cluster) == "$1\r\n1\r\n")
     }
 
-    /// A node whose log begins behind its only state file. That one can't be read, and neither could the one that was to replace it.
+    /// A node whose log starts after its only state file. That file is corrupt, and its replacement failed verification.
     private func withoutStateFile() throws -> (MiniCluster, MiniCluster.Machine) {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
@@ -91,15 +91,15 @@ import Testing
         return (cluster, machine)
     }
 
-    /// It waited for entries that were gone, and kept the log from being trimmed for as long as the node ran.
-    @Test func aReloadWaitsForAStateFileThatReachesTheLog() throws {
+    /// Regression: the reload waited for compacted entries, and blocked log compaction until the node restarted.
+    @Test func aReloadWaitsForAStateFileThatCoversTheCompactedLog() throws {
         let (cluster, machine) = try withoutStateFile()
         #expect(cluster.ask("DEBUG RELOAD NOSAVE", machine, milliseconds: 200) == "+OK\r\n")
     }
 
-    /// The next try came when the log had grown by 64 MiB: until then the node could not start again, nor give its state to another.
+    /// Regression: the retry came only after 64 MiB of new log. Until then the node could neither restart nor send its state.
     @Test(arguments: [false, true])
-    func stateFilesAreWrittenUntilOneReachesTheLog(isStopped: Bool) throws {
+    func stateFilesAreRetriedUntilOneCoversTheCompactedLog(isStopped: Bool) throws {
         let (cluster, machine) = try withoutStateFile()
         #expect(call("KV.STATUS", machine, cluster).contains("that the log depends on is damaged"))
         if isStopped { machine.node?.handle(.shutdownRequested, now: cluster.now, into: &machine.effects) }
@@ -111,8 +111,8 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":301\r\n")
     }
 
-    /// Its replacement got the same name, and took it along when that failed.
-    @Test func theOnlyStateFileOutlivesReadsThatFailForAMoment() throws {
+    /// Regression: the replacement had the same name, so its failure removed the original.
+    @Test func theOnlyStateFileSurvivesTransientReadErrors() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -131,8 +131,8 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":300\r\n")
     }
 
-    /// Who is asked to stop finishes that first: the next start would be refused.
-    @Test func anOrderlyStopWaitsForTheStateFile() throws {
+    /// Without the state file, the next start would fail.
+    @Test func aGracefulShutdownWaitsForTheStateFile() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -152,7 +152,7 @@ import Testing
         #expect(call("DBSIZE", machine, cluster) == ":300\r\n")
     }
 
-    @Test(arguments: [false, true]) func aNodeThatNeedsTheseEntriesGetsTheState(isGone: Bool) throws {
+    @Test(arguments: [false, true]) func aFollowerThatNeedsDamagedEntriesGetsAStateFile(isGone: Bool) throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)

@@ -4,10 +4,10 @@ import Testing
 
 @testable import Node
 
-/// Scripts that take longer than a turn may: everything else goes on, and nobody sees the state in the middle.
+/// Scripts that run for longer than one turn. Raft keeps running, and no client sees an intermediate state.
 @Suite struct LongScriptTests {
     private static let slice = 1_000
-    /// A script that is suspended some hundreds of times between its two writes.
+    /// A script that is suspended several hundred times between its two writes.
     private static let long =
         "EVAL \"redis.call('set', 'k', 'half') for i = 1, 1000000 do end redis.call('set', 'k', 'whole') return 1\" 0"
 
@@ -22,7 +22,7 @@ import Testing
 
     private var areSuspended: [Bool] { cluster.machines.map { $0.node?.machine.isSuspended ?? false } }
 
-    /// Lets time pass until all nodes have heard of the script.
+    /// Advances time until the script is running on all nodes.
     private func awaitScript(sourceLocation: SourceLocation = #_sourceLocation) {
         for _ in 0..<300 where areSuspended.contains(false) {
             cluster.now.instant = cluster.now.instant + .milliseconds(1)
@@ -36,19 +36,19 @@ import Testing
         cluster.run(milliseconds: 100)
     }
 
-    private func demandOneState(sourceLocation: SourceLocation = #_sourceLocation) {
+    private func expectEqualReplicas(sourceLocation: SourceLocation = #_sourceLocation) {
         let machines = cluster.machines.compactMap { $0.node?.machine }
         #expect(machines.allSatisfy { $0.appliedIndex == machines[0].appliedIndex }, sourceLocation: sourceLocation)
         let digests = machines.map { $0.digest() }
         #expect(digests.allSatisfy { $0 == digests[0] }, sourceLocation: sourceLocation)
     }
 
-    @Test func everythingButTheStateGoesOn() throws {
+    @Test func raftKeepsRunningWhileAScriptBlocksApply() throws {
         let machine = cluster.machines[leader]
         let (first, reader, writer) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
         cluster.send("SET earlier 1\r\n\(LongScriptTests.long)\r\n", first, machine)
         awaitScript()
-        // The reply of an earlier command leaves.
+        // The reply to an earlier command is sent.
         #expect(cluster.take(first, machine) == "+OK\r\n")
         let node = try #require(machine.node)
         let (term, applied) = (node.raft.term, node.machine.appliedIndex)
@@ -58,7 +58,7 @@ import Testing
             cluster.now.instant = cluster.now.instant + .milliseconds(5)
             cluster.settle(rounds: 1)
         }
-        // One and a half seconds: the log is written, nobody campaigns, and what comes behind the script waits.
+        // After 1.5 seconds: the log has grown, there was no election, and commands after the script are still waiting.
         #expect(areSuspended == [true, true, true])
         #expect(node.raft.role == .leader && node.raft.term == term)
         #expect(node.raft.commitIndex > applied.next && node.machine.appliedIndex == applied)
@@ -66,10 +66,10 @@ import Testing
         finish()
         #expect(cluster.take(first, machine) == ":1\r\n")
         #expect(cluster.take(reader, machine) == "$5\r\nwhole\r\n" && cluster.take(writer, machine) == "+OK\r\n")
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func nodesThatEndInTheMiddleBeginTheScriptAgain() throws {
+    @Test func aNodeThatCrashesDuringAScriptRunsItAgain() throws {
         let machine = cluster.machines[(leader + 1) % 3]
         let client = cluster.connect(machine)
         cluster.send("INCR n\r\n\(LongScriptTests.long)\r\nINCR n\r\n", client, machine)
@@ -80,10 +80,10 @@ import Testing
         cluster.run(milliseconds: 2_000)
         finish()
         #expect(cluster.take(client, machine) == ":1\r\n:1\r\n:2\r\n")
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func transactionsGoOnBehindTheirScripts() throws {
+    @Test func transactionsResumeAfterTheirScripts() throws {
         let machine = cluster.machines[leader]
         let client = cluster.connect(machine)
         let ping = "MULTI\r\nSET a 1\r\n\(LongScriptTests.long)\r\nPING\r\n\(LongScriptTests.long)\r\nGET a\r\nEXEC\r\n"
@@ -93,7 +93,7 @@ import Testing
         #expect(!cluster.take(client, machine).contains("*"))
         finish()
         #expect(cluster.take(client, machine) == "*5\r\n+OK\r\n:1\r\n+PONG\r\n:1\r\n$1\r\n1\r\n")
-        // Whose client is gone goes on all the same.
+        // A transaction completes even if its client disconnects.
         cluster.send(ping.replacingOccurrence(of: "SET a 1", with: "SET a 2"), client, machine)
         cluster.settle(rounds: 30)
         #expect(areSuspended[leader])
@@ -103,10 +103,10 @@ import Testing
         cluster.send("GET a\r\n", other, machine)
         cluster.run(milliseconds: 5)
         #expect(cluster.take(other, machine) == "$1\r\n2\r\n")
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func scriptsThatReadStopNobodyElse() throws {
+    @Test func readOnlyScriptsSuspendOnlyTheirOwnNode() throws {
         let machine = cluster.machines[(leader + 1) % 3]
         let (client, reader) = (cluster.connect(machine), cluster.connect(machine))
         let script = "for i = 1, 1000000 do end return redis.call('get', KEYS[1])"
@@ -123,7 +123,7 @@ import Testing
         #expect(cluster.take(client, machine) == "$1\r\nv\r\n$1\r\nv\r\n" && cluster.take(reader, machine) == "$1\r\nv\r\n")
     }
 
-    @Test func othersAreRefusedPastTheThreshold() throws {
+    @Test func otherClientsGetBusyPastTheThreshold() throws {
         let machine = cluster.machines[leader]
         let (client, other, third) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
         func ask(_ text: String, _ client: ConnectionID) -> String {
@@ -148,8 +148,8 @@ import Testing
         #expect(ask("SCRIPT KILL", other).hasPrefix("-NOTBUSY "))
     }
 
-    /// Others are refused for what the script at work takes, and not for those before it.
-    @Test func theClockBeginsAnewWithEachScript() throws {
+    /// The BUSY threshold applies to the running script alone, not to earlier ones.
+    @Test func theBusyTimerRestartsWithEachScript() throws {
         let machine = cluster.machines[leader]
         let (client, other) = (cluster.connect(machine), cluster.connect(machine))
         func ask(_ text: String) -> String {
@@ -177,8 +177,8 @@ import Testing
         #expect(cluster.take(client, machine) == ":1\r\n:1\r\n")
     }
 
-    /// A node whose script is at work when others are far ahead gets their state in its place.
-    @Test func aStateFileTakesThePlaceOfAScript() throws {
+    /// A node that is still running a script when the leader has compacted its log installs a state file instead.
+    @Test func installingAStateFileAbortsARunningScript() throws {
         let cluster = try MiniCluster(3) { options in
             options.scriptSlice = LongScriptTests.slice
             options.log.segmentBytes = 1 << 16
@@ -195,11 +195,11 @@ import Testing
         for _ in 0..<300 where cluster.machines[behind].node?.machine.isSuspended != true { cluster.run(milliseconds: 1) }
         let node = try #require(cluster.machines[behind].node)
         #expect(node.machine.isSuspended)
-        // It hears nothing, and takes no turn, until its next entries are in nobody's log any more.
+        // Pause and partition the node until its next entries are compacted on all other nodes.
         cluster.paused = [behind]
         cluster.silent = [behind]
         for _ in 0..<5_000 where machine.node?.machine.isSuspended == true { cluster.run(milliseconds: 1) }
-        // Until the leader commits with the other one.
+        // Wait until the leader commits with the other follower.
         cluster.run(milliseconds: 300)
         for number in 1...900 {
             cluster.send("SET key\(number % 50) \(String(repeating: "v", count: 200))\(number)\r\n", client, machine)
@@ -222,7 +222,7 @@ import Testing
         #expect(cluster.take(reader, cluster.machines[behind]) == "$5\r\nwhole\r\n")
     }
 
-    @Test func aScriptThatReadsCanBeEnded() throws {
+    @Test func aReadOnlyScriptCanBeKilled() throws {
         let machine = cluster.machines[leader]
         let (client, other) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("SCRIPT LOAD \"while true do end\"\r\n", client, machine)
@@ -239,7 +239,7 @@ import Testing
         #expect(!areSuspended.contains(true))
     }
 
-    @Test func recordsWaitForTheEndOfAScript() throws {
+    @Test func snapshotsWaitForARunningScript() throws {
         let machine = cluster.machines[leader]
         let (client, operator_) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("\(LongScriptTests.long)\r\n", client, machine)

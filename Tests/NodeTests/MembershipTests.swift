@@ -6,13 +6,13 @@ import Testing
 
 @testable import Node
 
-/// Nodes that come and go while the cluster works.
+/// Adding and removing nodes in a running cluster.
 @Suite struct MembershipTests {
     private func voters(_ machine: MiniCluster.Machine) -> [UInt32] {
         machine.node?.raft.configuration.voters.map(\.rawValue) ?? []
     }
 
-    /// Adds a node and runs until it votes.
+    /// Adds a node and runs until it is a voter.
     private func add(_ cluster: MiniCluster) throws -> MiniCluster.Machine {
         let leader = cluster.elect()
         let id = cluster.machines.count + 1
@@ -22,7 +22,7 @@ import Testing
         return machine
     }
 
-    @Test func aNewNodeGetsTheDataAndThenAVote() throws {
+    @Test func aNewNodeCatchesUpAndBecomesAVoter() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
@@ -31,7 +31,7 @@ import Testing
         #expect(fourth.node?.raft.isReturning == false)
         #expect(cluster.ask("GET a", fourth) == "$1\r\n1\r\n")
         #expect(cluster.ask("INCR a", fourth) == ":2\r\n")
-        // Three of four decide: without two nobody does.
+        // The quorum is now three of four, so two nodes can't serve.
         cluster.silent = [0, 1]
         cluster.run(milliseconds: 2_000)
         #expect(cluster.machines[2].node?.raft.canServe == false && cluster.machines[3].node?.raft.canServe == false)
@@ -64,8 +64,9 @@ import Testing
         #expect(cluster.ask("KV.MEMBER REMOVE 4", cluster.machines[3]).hasPrefix("-ERR the last voter"))
     }
 
-    /// It was down, and its directory knows nothing of it. Those with a smaller id are dialled by the others, which don't any more.
-    @Test(arguments: [1, 3]) func whoWasRemovedWhileDownIsToldWhenItComesBack(id: Int) throws {
+    /// The node's own log doesn't contain its removal. A node with a smaller id is normally dialled by its peers, which no longer
+    /// do so.
+    @Test(arguments: [1, 3]) func aNodeRemovedWhileDownExitsAfterItRestarts(id: Int) throws {
         let cluster = try MiniCluster(3)
         if cluster.elect() == id - 1 {
             _ = cluster.ask("KV.TRANSFER-LEADER", cluster.machines[id - 1])
@@ -80,12 +81,12 @@ import Testing
         try cluster.start(machine)
         cluster.run(milliseconds: 9_000)
         #expect(machine.exit == 0)
-        #expect(cluster.machines[leader].node?.raft.term == term, "it disturbed nobody")
+        #expect(cluster.machines[leader].node?.raft.term == term, "the removed node caused no election")
         #expect(cluster.ask("SET a 1", cluster.machines[leader]) == "+OK\r\n")
     }
 
-    /// Its log ends where only nodes were members that are gone since; of the one that is left it knows by its start alone.
-    @Test func whoWasRemovedFarBehindAsksTheNodesOfItsStart() throws {
+    /// All members in the node's log have since been removed. It knows the remaining member only from its start-up options.
+    @Test func aRemovedLaggingNodeContactsItsInitialPeers() throws {
         let cluster = try MiniCluster(1) { $0.raft.appendBytesMax = 1 }
         _ = try add(cluster)
         for _ in 0..<50 { _ = cluster.ask("INCR n", cluster.machines[0]) }
@@ -107,8 +108,8 @@ import Testing
         #expect(cluster.ask("INCR n", third) == ":51\r\n")
     }
 
-    /// It led and was cut off, and its log has grown longer than the one that counts.
-    @Test func aDeposedLeaderWithALongLogHearsWhoCameMeanwhile() throws {
+    /// The node was partitioned as leader, and its uncommitted log has grown longer than the committed one.
+    @Test func aDeposedLeaderWithALongerLogAcceptsANewMember() throws {
         let cluster = try MiniCluster(3) { ($0.limits.batchBytesMax, $0.limits.entryBytesMax) = (64, 64) }
         let first = cluster.elect()
         let deposed = cluster.machines[first]
@@ -131,7 +132,7 @@ import Testing
         #expect(cluster.ask("INCR n", deposed) == ":1\r\n")
     }
 
-    @Test(arguments: [true, false]) func aNewcomerThatIsRefusedIsNoPeer(isRefused: Bool) throws {
+    @Test(arguments: [true, false]) func anUnknownNodeBecomesAPeerOnlyIfItsHelloIsAccepted(isRefused: Bool) throws {
         let cluster = try MiniCluster(3)
         let machine = cluster.machines[cluster.elect()]
         for index in 0..<3 where cluster.machines[index] !== machine { cluster.crash(index) }
@@ -147,8 +148,8 @@ import Testing
         #expect(machine.node?.components.transport.peers.count == (isRefused ? 2 : 3))
     }
 
-    /// It was started without the others before it was added, and has data.
-    @Test(.long) func whoBeganAClusterOfItsOwnBringsNothingAlong() throws {
+    /// The node was started alone before it was added, and has its own data.
+    @Test(.long) func aNodeThatStartedItsOwnClusterCannotJoinWithItsData() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
         for number in 1...9 { #expect(cluster.ask("INCR n", leader) == ":\(number)\r\n") }
@@ -167,7 +168,7 @@ import Testing
         try cluster.start(fourth)
         cluster.run(milliseconds: 8_000)
         #expect(voters(leader) == [1, 2, 3])
-        // As the message says.
+        // Empty the directory, as the log message advises.
         cluster.crash(3)
         fourth.disk.files = [:]
         cluster.configure = { _ in }
@@ -178,9 +179,9 @@ import Testing
         #expect(cluster.ask("EXISTS x", fourth) == ":0\r\n")
     }
 
-    /// The leader came later than the list of nodes that it is started with.
+    /// The leader joined later and is not in the node's start-up peer list.
     @Test(.long, arguments: [[1, 2, 3], [2, 3]] as [[UInt32]])
-    func whoLostItsDiskGetsItsStateFromALeaderThatItDoesNotKnow(peers: [UInt32]) throws {
+    func anEmptiedNodeResyncsFromAnUnknownLeader(peers: [UInt32]) throws {
         let cluster = try MiniCluster(3)
         let fourth = try add(cluster)
         for _ in 0..<9 where cluster.elect() != 3 {
@@ -201,8 +202,8 @@ import Testing
         #expect(cluster.ask("GET a", third) == "$1\r\n1\r\n")
     }
 
-    /// They were started for three, and the log knows better.
-    @Test(arguments: [false, true]) func aStartFindsTheMembersAgain(withStateFile: Bool) throws {
+    /// The start-up options list three members; the configuration in the log overrides them.
+    @Test(arguments: [false, true]) func membershipSurvivesARestart(withStateFile: Bool) throws {
         let cluster = try MiniCluster(3)
         _ = try add(cluster)
         if withStateFile {
@@ -217,11 +218,11 @@ import Testing
         }
     }
 
-    /// The log does not reach back to the change: the state file says who is there.
-    @Test func whoGetsAStateFileGetsTheMembersWithIt() throws {
+    /// The membership change is compacted away, so the configuration comes from the state file.
+    @Test func aFetchedStateFileIncludesTheMembership() throws {
         let cluster = try MiniCluster(3) { $0.stateFiles.tailBytes = 0 }
         _ = try add(cluster)
-        // The log goes as far as the older of two files reaches.
+        // The log is compacted up to the older of two state files.
         for round in 1...2 {
             #expect(cluster.ask("SET a \(round)", cluster.machines[cluster.elect()]) == "+OK\r\n")
             for machine in cluster.machines { #expect(cluster.ask("SAVE", machine, milliseconds: 500) == "+OK\r\n") }
@@ -231,7 +232,7 @@ import Testing
         for machine in cluster.machines { #expect(voters(machine) == [1, 2, 3, 4, 5]) }
     }
 
-    @Test func aClientOfARemovedNodeIsPassedOver() throws {
+    @Test func aBlockedClientOfARemovedNodeIsSkipped() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         let gone = cluster.machines[(leader + 1) % 3]
@@ -246,8 +247,8 @@ import Testing
         #expect(cluster.take(other, cluster.machines[leader]).contains("x"))
     }
 
-    /// It died with subscribers, and never comes back.
-    @Test func whoListenedAtARemovedNodeIsForgotten() throws {
+    /// The node crashes with subscribers and never restarts.
+    @Test func subscribersOfARemovedNodeAreDropped() throws {
         let cluster = try MiniCluster(3) { $0.goneAfter = .milliseconds(3_000) }
         let leader = cluster.elect()
         let gone = (leader + 1) % 3
@@ -264,7 +265,7 @@ import Testing
             cluster.machines[leader].node?.machine.hasClients(of: NodeID(UInt32(gone + 1)), before: Incarnation(.max)) == false)
     }
 
-    @Test func theListSaysWhoIsThere() throws {
+    @Test func memberCommandsListMembersAndRejectInvalidRequests() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.machines[cluster.elect()]
         cluster.run(milliseconds: 300)

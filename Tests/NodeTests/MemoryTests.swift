@@ -4,7 +4,7 @@ import Testing
 
 @testable import Node
 
-/// `maxmemory`, eviction and the nodes' own memory limits, through whole clusters.
+/// `maxmemory`, eviction and per-node memory limits, tested on whole clusters.
 @Suite struct MemoryTests {
     private let cluster: MiniCluster
     private let leader: MiniCluster.Machine
@@ -26,7 +26,7 @@ import Testing
         try #require((machine ?? leader).node).machine
     }
 
-    /// Gives the nodes so many MiB, the leader first, and lets them tell each other.
+    /// Sets the free memory of each node in MiB, the leader first, and waits until the nodes have exchanged their reports.
     private func limit(_ mebibytes: Int...) {
         let machines = [leader] + cluster.machines.filter { $0 !== leader }
         for _ in 0..<2 {
@@ -71,7 +71,7 @@ import Testing
         expectEqualReplicas()
     }
 
-    /// Connects 20 clients that send `first`, has a script send them 500 kB each, and returns what they then receive.
+    /// Connects 20 clients that send `first`, runs a script that sends each 500 kB, and returns what they receive.
     private func fanOut(_ first: String, _ call: String) -> [(reply: String, isClosed: Bool)] {
         limit(8)
         let clients = (0..<20).map { _ in cluster.connect(follower) }
@@ -115,7 +115,7 @@ import Testing
         #expect(ask("MULTI\r\nSET new 1\r\nEXEC").hasSuffix("-EXECABORT Transaction discarded because of previous errors.\r\n"))
         #expect(ask("KV.STATUS").contains("the data has reached maxmemory"))
         #expect(ask("DEL " + (1...20).map { "k\($0)" }.joined(separator: " ")) == ":20\r\n")
-        #expect(ask("KV.ONCE id INCR counter") == ":1\r\n", "a refusal is not remembered")
+        #expect(ask("KV.ONCE id INCR counter") == ":1\r\n", "an OOM error is not cached")
         #expect(ask("KV.ONCE script EVAL \"return redis.call('INCR', 'other')\" 0") == ":1\r\n")
         expectEqualReplicas()
     }
@@ -164,22 +164,24 @@ import Testing
         #expect(try state().dataBytes < 330_000)
     }
 
-    /// The reads are served by a node that is gone when the keys are chosen, and so is the leader.
-    @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func readsOnAnyNodeKeepKeysAfterAFailover(policy: String) throws {
+    /// The reads are served by a follower. Before eviction starts, that follower crashes and leadership moves to the third node.
+    @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func readsOnAnyNodeProtectKeysFromEvictionAfterAFailover(policy: String)
+        throws
+    {
         #expect(ask("CONFIG SET maxmemory-policy \(policy) maxmemory-samples 10") == "+OK\r\n")
         fill("k", 200)
         cluster.run(milliseconds: 2_000)
         _ = ask((1...20).map { "STRLEN k\($0)" }.joined(separator: "\r\n"))
         cluster.run(milliseconds: 300)
-        let heir = try #require(cluster.machines.first { $0 !== leader && $0 !== follower })
-        #expect(cluster.ask("KV.TRANSFER-LEADER \(heir.id)", leader, milliseconds: 100) == "+OK\r\n")
+        let successor = try #require(cluster.machines.first { $0 !== leader && $0 !== follower })
+        #expect(cluster.ask("KV.TRANSFER-LEADER \(successor.id)", leader, milliseconds: 100) == "+OK\r\n")
         cluster.crash(Int(follower.id.rawValue) - 1)
-        #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 200_000)", on: heir) == "+OK\r\n")
+        #expect(ask("CONFIG SET maxmemory \(try state().dataBytes - 200_000)", on: successor) == "+OK\r\n")
         cluster.run(milliseconds: 100)
-        #expect(countPresent("k", 1...20, on: heir) == 20 && countPresent("k", 21...200, on: heir) < 90)
+        #expect(countPresent("k", 1...20, on: successor) == 20 && countPresent("k", 21...200, on: successor) < 90)
     }
 
-    @Test func evictionsArePublishedAndInvalidate() {
+    @Test func evictionsSendKeyspaceEventsAndInvalidations() {
         #expect(ask("CONFIG SET notify-keyspace-events Ee\r\nSET k 1") == "+OK\r\n+OK\r\n")
         let (subscriber, cache) = (cluster.connect(follower), cluster.connect(follower))
         cluster.send("SUBSCRIBE __keyevent@0__:evicted\r\n", subscriber, follower)
@@ -191,7 +193,7 @@ import Testing
         #expect(cluster.take(cache, follower).hasSuffix("invalidate\r\n*1\r\n$1\r\nk\r\n"))
     }
 
-    @Test func objectFreqCountsUse() {
+    @Test func objectFreqCountsAccesses() {
         #expect(ask("CONFIG SET maxmemory-policy allkeys-lfu lfu-log-factor 0\r\nSET k 1") == "+OK\r\n+OK\r\n")
         #expect(ask("OBJECT FREQ k") == ":5\r\n")
         _ = ask("GET k\r\nGET k")
@@ -199,12 +201,13 @@ import Testing
         cluster.run(milliseconds: 300)
         #expect(ask("OBJECT FREQ k") == ":8\r\n")
         #expect(ask("OBJECT IDLETIME k").hasPrefix("-ERR An LFU maxmemory policy is selected"))
-        #expect(ask("EVAL \"return redis.call('OBJECT', 'FREQ', 'k')\" 0").hasPrefix("-ERR"), "it differs between nodes")
+        #expect(
+            ask("EVAL \"return redis.call('OBJECT', 'FREQ', 'k')\" 0").hasPrefix("-ERR"), "the frequency differs between nodes")
     }
 
-    @Test func theQuorumsLimitCounts() {
+    @Test func theMemoryLimitOfAQuorumApplies() {
         limit(1_000, 8, 1_000)
-        #expect(ask("SETRANGE big 4000000 x") == ":4000001\r\n", "one small node stops nothing")
+        #expect(ask("SETRANGE big 4000000 x") == ":4000001\r\n", "one node with little memory doesn't block writes")
         limit(1_000, 4, 4)
         #expect(ask("SET k 1").hasPrefix("-OOM node "))
         #expect(ask("SET k 1").contains("of its 4096 KiB memory limit") && ask("STRLEN big") == ":4000001\r\n")
@@ -213,7 +216,7 @@ import Testing
         expectEqualReplicas()
     }
 
-    @Test func noCommandOvershoots() throws {
+    @Test func noCommandExceedsTheMemoryLimit() throws {
         let setup = """
             local long = string.rep('x', 100000) \
             for i = 1, 20 do redis.call('SADD', 's', long .. i) redis.call('ZADD', 'z', i, long .. i) redis.call('RPUSH', 'l', i) end \
@@ -262,7 +265,7 @@ import Testing
         expectEqualReplicas()
     }
 
-    @Test func repliesThatWereReadDoNotCount() {
+    @Test func consumedRepliesDoNotCountAgainstTheLimit() {
         limit(16)
         #expect(ask("SETRANGE k 2000000 x") == ":2000001\r\n")
         for _ in 0..<6 { #expect(ask("GET k").hasPrefix("$2000001")) }
@@ -296,7 +299,7 @@ import Testing
         expectEqualReplicas()
     }
 
-    @Test func aReplyThatDoesNotFitFailsAlone() {
+    @Test func anOversizedReplyFailsOnlyItsOwnCommand() {
         limit(8)
         #expect(ask("SETRANGE k 500000 x\r\nSADD s member") == ":500001\r\n:1\r\n")
         let many = String(repeating: " k", count: 20)

@@ -5,8 +5,8 @@ import HTTP
 import Node
 import Storage
 
-/// A few nodes joined by streams that never fail, with disks in memory: the smallest driver there can be. (Faults are the
-/// simulator's business.) Time moves only when a test says so.
+/// A minimal driver: a few nodes with reliable links and in-memory disks. Time advances only when a test advances it. Random
+/// fault injection is left to the simulator.
 final class MiniCluster {
     final class Disk: RecoverySource {
         var files: [FileName: [UInt8]] = [:]
@@ -23,25 +23,25 @@ final class MiniCluster {
         let disk = Disk()
         var node: Node?
         var effects = NodeEffects()
-        /// Disk operations not carried out yet, in order.
+        /// Pending disk operations, in order.
         var operations: [DiskOperation] = []
-        /// Client bytes received.
+        /// The bytes that each client has received.
         var received: [UInt64: [UInt8]] = [:]
         var closed: Set<UInt64> = []
-        /// Clients whose output the node asked about.
+        /// Clients for which the node wants an event when their output has been sent.
         var awaited: [(connection: ConnectionID, through: Int)] = []
         var lines: [String] = []
-        /// What was answered with HTTP.
+        /// HTTP responses, by request.
         var answers: [WebRequestID: HTTPResponse] = [:]
         var exit: Int32?
-        /// Milliseconds that its wall clock is ahead.
+        /// How far its wall clock is ahead, in milliseconds.
         var clockError: Int64 = 0
-        /// Bytes that its disk has left for state files and parts.
+        /// Free disk space for state files and snapshot parts, in bytes.
         var roomForGrowing = Int.max
-        /// What was read, in order.
+        /// All disk reads, in order.
         var reads: [(name: FileName, offset: Int)] = []
         init(_ id: NodeID) { self.id = id }
-        /// Its state files, in the order of their names: oldest first.
+        /// Its state files, sorted by name: oldest first.
         var stateFiles: [FileName] {
             disk.files.keys.filter { StateFileFormat.stateFile($0) != nil }.sorted { $0.text < $1.text }
         }
@@ -49,7 +49,7 @@ final class MiniCluster {
 
     let clusterID: ClusterID
     var machines: [Machine] = []
-    /// The nodes that the cluster began with.
+    /// The initial number of nodes.
     private let first: UInt32
     var now = Now(instant: Instant(nanoseconds: 1_000_000_000), wall: WallTime(microseconds: 1_700_000_000_000_000))
     /// The other end of each link, by machine and link.
@@ -60,31 +60,31 @@ final class MiniCluster {
     var confirmsLogins = false
     /// Whether disk operations complete.
     var isDiskRunning = true
-    /// Machines that take no turns.
+    /// Machines whose event loop is paused.
     var paused: Set<Int> = []
-    /// Machines whose links carry nothing, without a word to anybody; they can't be dialled either.
+    /// Partitioned machines. Their links silently drop all data, and dials to and from them fail.
     var silent: Set<Int> = []
-    /// Whether disks have no room for state files.
+    /// Whether writes of state files fail with a full disk.
     var refusesGrowingFiles = false
-    /// Disk operations that are not carried out for now, while others are.
+    /// Selects disk operations to delay while the others complete.
     var holds: (Machine, DiskOperation.Action) -> Bool = { _, _ in false }
-    /// What becomes of a file that has just got its name: the disk may not have what was written.
+    /// Called when a file is published under its final name. Tests use it to corrupt the file.
     var published: (Machine, FileName) -> Void = { _, _ in }
-    /// Whether a disk can't read a file.
+    /// Selects files whose reads fail.
     var refusesReads: (FileName) -> Bool = { _ in false }
-    /// Files that a disk has no room for, by their names.
+    /// Selects files whose writes fail with a full disk.
     var refuses: (FileName) -> Bool = { _ in false }
-    /// Pairs of machines, the lower one first, that don't reach each other.
+    /// Pairs of machines that can't connect to each other, lower index first.
     var severed: [(Int, Int)] = []
     var configure: (inout NodeOptions) -> Void = { _ in }
-    /// Clients that read nothing.
+    /// Clients that don't read their replies.
     var deaf: Set<UInt64> = []
-    /// Clients that have closed their connection, which shows when something is sent to them.
+    /// Clients that have closed their connection. The node notices only when it sends to them.
     var gone: Set<UInt64> = []
-    /// Connections that their node reads nothing from.
+    /// Connections for which the node has paused reading.
     var unread: Set<UInt64> = []
 
-    /// - Parameter files: what is on the disks at the first start.
+    /// - Parameter files: the initial contents of each disk.
     init(
         _ count: UInt32, clusterID: ClusterID = ClusterID(high: 1, low: 2), files: [[FileName: [UInt8]]] = [],
         configure: @escaping (inout NodeOptions) -> Void = { _ in }
@@ -97,7 +97,7 @@ final class MiniCluster {
         for machine in machines { try start(machine) }
     }
 
-    /// What the clocks of a machine show.
+    /// The monotonic and wall clocks of a machine.
     private func clocks(_ machine: Machine) -> Now {
         Now(instant: now.instant, wall: WallTime(microseconds: now.wall.microseconds + machine.clockError * 1000))
     }
@@ -106,7 +106,7 @@ final class MiniCluster {
         machine.exit = nil
         var options = NodeOptions(
             id: machine.id, clusterID: clusterID,
-            // Who came later knows all that were there then.
+            // A node that joined later lists all nodes that existed when it joined.
             members: machines.filter { $0.id.rawValue <= max(first, machine.id.rawValue) }.map {
                 NodeOptions.Member(id: $0.id, address: "10.0.0.\($0.id):7000")
             }, commands: .standard)
@@ -118,7 +118,7 @@ final class MiniCluster {
             into: &machine.effects)
     }
 
-    /// The next node, with an empty disk. It is to be added with the cluster's own commands.
+    /// Starts another node with an empty disk. The test adds it to the cluster with KV.MEMBER ADD.
     func join() throws -> Machine {
         let machine = Machine(NodeID(UInt32(machines.count + 1)))
         machines.append(machine)
@@ -126,7 +126,7 @@ final class MiniCluster {
         return machine
     }
 
-    /// What a node answers to one command of a client of its own.
+    /// Sends one command on a new connection and returns the reply.
     func ask(_ command: String, _ machine: Machine, milliseconds: Int = 20) -> String {
         let client = connect(machine)
         send(command + "\r\n", client, machine)
@@ -154,14 +154,14 @@ final class MiniCluster {
         machine.node?.handle(.clientClosed(client), now: clocks(machine), into: &machine.effects)
     }
 
-    /// The client closes its connection in an orderly way, before the last `unacknowledged` bytes of output have reached it.
+    /// The client closes its connection gracefully, before it has received the last `unacknowledged` bytes of output.
     func closeInOrder(_ client: ConnectionID, _ machine: Machine, unacknowledged: Int = 0) {
         for event in [NodeEvent.clientAcknowledged(client, unacknowledged: unacknowledged), .clientInputEnded(client)] {
             machine.node?.handle(event, now: clocks(machine), into: &machine.effects)
         }
     }
 
-    /// A deaf client reads what its node has for it, and goes on reading.
+    /// Makes a client in `deaf` read its buffered replies and resume reading.
     func hear(_ client: ConnectionID, _ machine: Machine) {
         deaf.remove(client.rawValue)
         guard let output = machine.node?.output(of: client) else { return }
@@ -176,7 +176,7 @@ final class MiniCluster {
 
     // MARK: running
 
-    /// Lets everything happen that can without time passing.
+    /// Runs turns until the cluster is idle, without advancing time.
     func settle(rounds: Int = 200) {
         for _ in 0..<rounds {
             var moved = false
@@ -185,7 +185,7 @@ final class MiniCluster {
         }
     }
 
-    /// Lets a machine and its disk go on by themselves: nothing leaves it.
+    /// Runs one machine and its disk in isolation. No network output is delivered.
     func runAlone(_ index: Int, until isDone: (Node) -> Bool, rounds: Int = 200) {
         let machine = machines[index]
         for _ in 0..<rounds {
@@ -200,7 +200,7 @@ final class MiniCluster {
         }
     }
 
-    /// Moves time on in steps of a millisecond, settling in between.
+    /// Advances time in steps of one millisecond, and settles after each.
     func run(milliseconds: Int) {
         for _ in 0..<milliseconds {
             now.instant = now.instant + .milliseconds(1)
@@ -218,7 +218,7 @@ final class MiniCluster {
         return hasMoved || node.nextDeadline <= now.instant
     }
 
-    /// Gives bytes to the other end of a machine's link.
+    /// Delivers bytes to the other end of a machine's link.
     func transmit(_ bytes: [UInt8], from index: Int, on link: PeerLinkID) {
         guard let other = wires["\(index)/\(link.rawValue)"], !silent.contains(index), !silent.contains(other.machine) else {
             return
@@ -358,7 +358,7 @@ final class MiniCluster {
         machines[index].node?.handle(.peerDialled(mine, to: peer), now: clocks(machines[index]), into: &machines[index].effects)
     }
 
-    /// Ends a link: both sides hear of it.
+    /// Closes a link and notifies both sides.
     private func cut(_ index: Int, _ link: PeerLinkID) {
         machines[index].node?.handle(.peerClosed(link), now: clocks(machines[index]), into: &machines[index].effects)
         if let other = wires.removeValue(forKey: "\(index)/\(link.rawValue)") {
@@ -369,7 +369,7 @@ final class MiniCluster {
         }
     }
 
-    /// Ends the links between two machines.
+    /// Closes the links between two machines.
     func disconnect(_ one: Int, _ other: Int) {
         for (key, end) in wires.sorted(by: { $0.key < $1.key }) where key.hasPrefix("\(one)/") && end.machine == other {
             guard let link = UInt64(key.drop { $0 != "/" }.dropFirst()) else { continue }
@@ -377,7 +377,7 @@ final class MiniCluster {
         }
     }
 
-    /// Stops a machine at once; what its disk has not done is lost.
+    /// Crashes a machine. Its pending disk operations are lost.
     func crash(_ index: Int) {
         machines[index].node = nil
         machines[index].effects = NodeEffects()
@@ -387,7 +387,7 @@ final class MiniCluster {
         endLinks(of: index)
     }
 
-    /// A process has ended, and its links with it.
+    /// Closes the links of a process that has exited.
     private func endLinks(of index: Int) {
         for (key, other) in wires.sorted(by: { $0.key < $1.key }) where key.hasPrefix("\(index)/") {
             wires[key] = nil

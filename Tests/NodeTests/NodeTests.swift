@@ -24,9 +24,9 @@ import Testing
         #expect(digests.count == 3 && digests.allSatisfy { $0 == digests[0] })
     }
 
-    /// An entry that can't leave yet takes in what comes until it can; nothing is lost or reordered by that.
-    @Test(arguments: [1, 3] as [UInt32]) func whatComesWhileAnEntryIsOnItsWayGoesTogether(nodes: UInt32) throws {
-        // The other follower must not be asked because the first one is late.
+    /// Commands that arrive while an entry is in flight are batched into the next entry, with none lost or reordered.
+    @Test(arguments: [1, 3] as [UInt32]) func commandsAreBatchedWhileAnEntryIsInFlight(nodes: UInt32) throws {
+        // Keeps the leader from falling back to the second follower when the first is slow.
         let cluster = try MiniCluster(nodes) { $0.raft.thriftyDelay = .milliseconds(1000) }
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func nothingIsAnsweredBeforeAMajorityHasItOnDisk() throws {
+    @Test func aWriteIsAcknowledgedOnlyWhenDurableOnAQuorum() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -80,7 +80,7 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n")
     }
 
-    @Test func aFollowersClientDoesNotNoticeTheLeadersDeath() throws {
+    @Test func aFollowersClientDoesNotNoticeALeaderCrash() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -92,7 +92,7 @@ import Testing
         cluster.run(milliseconds: 2000)
         let expected = (1...20).map { ":\($0)\r\n" }.joined()
         #expect(cluster.take(client, follower) == expected)
-        // The dead one comes back, with everything.
+        // The old leader restarts and catches up.
         try cluster.start(cluster.machines[leader])
         cluster.run(milliseconds: 2000)
         let digests = cluster.machines.compactMap { $0.node?.machine.digest() }
@@ -103,7 +103,7 @@ import Testing
         #expect(cluster.take(reader, cluster.machines[leader]) == "$2\r\n20\r\n")
     }
 
-    @Test func everythingIsThereAfterAllNodesStop() throws {
+    @Test func dataSurvivesACrashOfAllNodes() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -121,7 +121,7 @@ import Testing
         #expect(cluster.take(reader, cluster.machines[next]) == ":500\r\n$3\r\n499\r\n")
     }
 
-    @Test func withoutAMajorityWritesAndReadsAreRefusedAfterTheGrace() throws {
+    @Test func withoutAQuorumWritesAndReadsFailAfterTheGracePeriod() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -134,7 +134,7 @@ import Testing
         cluster.run(milliseconds: 4500)
         #expect(!machine.closed.contains(early.rawValue))
         cluster.run(milliseconds: 2500)
-        // Nobody can say whether it will be executed.
+        // The outcome of this write is unknown, so its connection is closed.
         #expect(machine.closed.contains(early.rawValue) && cluster.take(early, machine).isEmpty)
         let client = cluster.connect(machine)
         cluster.send("SET a 1\r\n", client, machine)
@@ -145,7 +145,7 @@ import Testing
         #expect(cluster.take(client, machine).hasPrefix("-CLUSTERDOWN "))
     }
 
-    @Test func leadershipMovesWithoutAnErrorToClients() throws {
+    @Test func leadershipTransferCausesNoClientErrors() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -168,7 +168,7 @@ import Testing
             for one in [command] + command.subcommands where one.scope == .local {
                 let client = cluster.connect(machine)
                 let words = one.fullName.split(separator: "|").map(String.init)
-                // One word more where the bare command would end the node.
+                // Adds an invalid argument to SHUTDOWN, which would otherwise stop the node.
                 let count = one.fullName == "shutdown" ? 2 : abs(one.arity)
                 let line = (words + Array(repeating: "0", count: max(0, count - words.count))).joined(separator: " ")
                 cluster.send(line + "\r\n", client, machine)
@@ -192,7 +192,7 @@ import Testing
         #expect(cluster.take(client, machine) == "+OK\r\n+PONG\r\n")
     }
 
-    @Test func parametersThatChangeResultsAreTheClusters() throws {
+    @Test func parametersThatAffectResultsAreClusterWide() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let clients = cluster.machines.map { cluster.connect($0) }
@@ -212,7 +212,7 @@ import Testing
         #expect(refused.contains("argument couldn't be parsed into an integer") && refused.contains("can't set immutable config"))
     }
 
-    @Test func expiredKeysGoByTheLogAlone() throws {
+    @Test func keysExpireWithoutClientWrites() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -229,7 +229,7 @@ import Testing
         #expect(cluster.take(client, follower) == ":1\r\n:1\r\n")
     }
 
-    @Test func clientThatSendsNothingMoreGetsItsRepliesBeforeTheEnd() throws {
+    @Test func aHalfClosedClientGetsItsRepliesBeforeTheClose() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -243,7 +243,7 @@ import Testing
         #expect(follower.closed.contains(client.rawValue))
     }
 
-    @Test func strangersAndWrongClustersAreRefused() throws {
+    @Test func peersFromOtherClustersAndGarbageAreRejected() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -257,7 +257,7 @@ import Testing
         machine.node?.handle(.peerBytes(PeerLinkID(1 << 40), hello.view), now: cluster.now, into: &machine.effects)
         #expect(machine.effects.closePeers.contains(PeerLinkID(1 << 40)))
         #expect(machine.effects.log.contains { $0.message.contains("it belongs to another cluster") })
-        // The other side is told before the link goes, and the operator of this one not at every try.
+        // The peer gets the reason before the link closes. Repeated attempts are not logged again.
         #expect(machine.effects.peerOutput.contains(PeerLinkID(1 << 40)))
         #expect(machine.node?.output(of: PeerLinkID(1 << 40))?.view.text.contains("it belongs to another cluster") == true)
         let lines = machine.effects.log.count

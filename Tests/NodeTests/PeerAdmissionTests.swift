@@ -24,7 +24,7 @@ import Testing
                 nonce: [UInt8](repeating: nonce, count: PeerAdmission.nonceBytes), output: output)
         }
 
-        /// A byte at a time.
+        /// Receives the bytes one at a time.
         func hear(_ bytes: [UInt8]) {
             heard += bytes
             for byte in bytes where failure == nil {
@@ -43,7 +43,7 @@ import Testing
 
     private let challengeBytes = PeerFrame.headerBytes + 4 + PeerAdmission.nonceBytes
 
-    @Test func nodesMeetAtEveryStepOfAChangeOfTheSecret() {
+    @Test func nodesAuthenticateAtEveryStepOfASecretRotation() {
         let steps: [[[UInt8]]] = [[[1]], [[1], [2]], [[2], [1]], [[2]]]
         for (one, other) in Array(zip(steps, steps.dropFirst())) + Array(zip(steps.dropFirst(), steps)) {
             let (dialler, acceptor) = (Side(2, dials: 1, .secrets(one)), Side(1, .secrets(other)))
@@ -62,13 +62,13 @@ import Testing
         }
     }
 
-    @Test func anotherNodeThanTheDialledOneGetsNoProof() {
+    @Test func aNodeOtherThanTheDialledOneGetsNoProof() {
         let (dialler, acceptor) = (Side(3, dials: 2), Side(1))
         dialler.meet(acceptor)
         #expect(dialler.failure != nil && acceptor.heard.count == challengeBytes)
     }
 
-    @Test func aProofCountsOnceAndInOneDirection() {
+    @Test func aProofCannotBeReplayedOrReflected() {
         let (dialler, acceptor) = (Side(2, dials: 1), Side(1))
         dialler.meet(acceptor)
         let (laterDialler, laterAcceptor, mirrored) = (Side(2, dials: 1, nonce: 1), Side(1, nonce: 1), Side(1, dials: 1))
@@ -79,7 +79,7 @@ import Testing
         for side in [laterDialler, laterAcceptor, mirrored] { #expect(side.failure == .objection(Self.wrongSecret)) }
     }
 
-    @Test func aCertificateHasToNameTheNode() {
+    @Test func aCertificateMustNameTheNode() {
         let own = "coracle://\(Self.cluster)/"
         for (name, flaw) in [
             (own + "2", nil), (own + "22", "is for another node"), ("coracle://0f/2", "is for another cluster"),
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test func generatedFramesAdmitNobody() {
+    @Test func generatedFramesNeverAuthenticate() {
         var random = RandomGenerator(seed: 1)
         let types: [PeerFrameType] = [.challenge, .proof, .refusal, .hello, .removal]
         var proofsJudged = 0
@@ -114,7 +114,7 @@ import Testing
         #expect(proofsJudged > 100)
     }
 
-    @Test func aHelloHasToBeOfTheNodeThatWasProven() throws {
+    @Test func aHelloMustMatchTheAuthenticatedNode() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]

@@ -105,7 +105,7 @@ import Testing
         try #require(successor >= 0)
         try write("SET later 1", on: cluster.machines[successor])
         #expect(try recover(.endOfLog).machine.keyCount(0) == 2)
-        // Now its own files hold both histories.
+        // The old leader's files now contain both histories.
         try cluster.start(leader)
         cluster.run(milliseconds: 1_000)
         #expect(try recover(.endOfLog, from: [leader], allowsMinority: true).machine.keyCount(0) == 2)

@@ -3,13 +3,13 @@ import Testing
 
 @testable import Node
 
-/// Clients that listen, on three nodes.
+/// Pub/sub on one and three nodes.
 @Suite struct PubSubTests {
     private func lines(_ text: String) -> String {
         text.split(separator: "\r\n", omittingEmptySubsequences: false).dropLast().joined(separator: "|")
     }
 
-    @Test func messagesReachListenersAtEveryNode() throws {
+    @Test func messagesReachSubscribersOnEveryNode() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let listeners = cluster.machines.map { cluster.connect($0) }
@@ -25,7 +25,7 @@ import Testing
         for (listener, machine) in zip(listeners, cluster.machines) {
             #expect(lines(cluster.take(listener, machine)) == "*3|$7|message|$1|a|$1|1|*3|$7|message|$1|a|$1|2")
         }
-        // A closed connection is told to all.
+        // All nodes learn that the connection closed.
         cluster.disconnect(listeners[0], cluster.machines[0])
         cluster.run(milliseconds: 20)
         cluster.send("PUBLISH a 3\r\n", publisher, cluster.machines[1])
@@ -33,8 +33,8 @@ import Testing
         #expect(cluster.take(publisher, cluster.machines[1]) == ":2\r\n")
     }
 
-    /// What a listener of protocol 2 may send, also in one go with the command that makes it one.
-    @Test func subscribedModeOfProtocolTwo() throws {
+    /// The commands that a RESP2 subscriber may send, including those pipelined with its SUBSCRIBE.
+    @Test func subscribedModeRestrictsCommandsOnlyInRESP2() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -54,7 +54,7 @@ import Testing
         let aborted = ask("EXEC\r\n")
         #expect(aborted == "-EXECABORT Transaction discarded because of: " + refused.dropFirst(5).replacing("get", with: "exec"))
         #expect(ask("RESET\r\nGET x\r\nPUBLISH a b\r\nSPUBLISH a b\r\n") == "+RESET|$-1|:0|:0")
-        // In protocol 3 everything may be sent, and messages are pushes between the replies.
+        // In RESP3 any command is allowed, and messages arrive as pushes between replies.
         _ = ask("HELLO 3\r\n")
         #expect(ask("SUBSCRIBE a\r\nPUBLISH a b\r\nGET x\r\n") == ">3|$9|subscribe|$1|a|:1|:1|>3|$7|message|$1|a|$1|b|_")
         #expect(
@@ -62,7 +62,7 @@ import Testing
                 == ">3|$10|psubscribe|$1|*|:2|>3|$7|message|$1|a|$1|b|>4|$8|pmessage|$1|*|$1|a|$1|b")
     }
 
-    @Test func countsAreShown() throws {
+    @Test func subscriptionCountsAreReported() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -81,8 +81,8 @@ import Testing
         #expect(cluster.take(other, machine) == ":1\r\n")
     }
 
-    /// A listener that does not read is closed at the limit, with a reason; the others go on.
-    @Test func slowListenersAreClosed() throws {
+    /// A subscriber that doesn't read is closed at the output limit, with a logged reason. Other subscribers are unaffected.
+    @Test func slowSubscribersAreClosed() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]

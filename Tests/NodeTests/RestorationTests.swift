@@ -9,7 +9,7 @@ import Testing
 
 @testable import Node
 
-/// Cuts made into new clusters.
+/// Restoring a snapshot into a new cluster.
 @Suite struct RestorationTests {
     typealias Cut = (manifest: SnapshotManifest, parts: [SnapshotPartFile])
 
@@ -32,7 +32,7 @@ import Testing
         return (cluster, leader, client)
     }
 
-    /// The parts of a snapshot, from the disks of the machines that have one.
+    /// Loads the parts of a snapshot from the machines that have one.
     private func parts(_ id: SnapshotID, _ cluster: MiniCluster) throws -> [SnapshotPartFile] {
         try cluster.machines.compactMap { machine in
             guard let bytes = machine.disk.files[SnapshotFile.part(id).name] else { return nil }
@@ -56,7 +56,7 @@ import Testing
         return (try #require(item.manifest), try parts(item.id, cluster))
     }
 
-    // MARK: the new one
+    // MARK: the new cluster
 
     private let newID = ClusterID(high: 77, low: 78)
 
@@ -98,9 +98,9 @@ import Testing
         return (cluster, leader)
     }
 
-    // MARK: what holds
+    // MARK: complete snapshots
 
-    @Test(arguments: [1, 2, 3, 5] as [UInt32]) func aNewClusterHasTheDataAndGoesOn(nodes: UInt32) throws {
+    @Test(arguments: [1, 2, 3, 5] as [UInt32]) func aRestoredClusterHasTheDataAndAcceptsWrites(nodes: UInt32) throws {
         let (old, leader, _) = try oldCluster()
         let (manifest, parts) = try cut(old, from: (leader + 1) % 3)
         let restoration = try Restoration(manifest, parts)
@@ -120,7 +120,7 @@ import Testing
         cluster.run(milliseconds: 50)
         let digests = cluster.machines.map { $0.node?.machine.digest() }
         #expect(digests.allSatisfy { $0 == digests[0] })
-        // It survives a second start, which finds the state file and a log behind it.
+        // It survives a restart, which loads the state file and the log after it.
         for index in cluster.machines.indices { cluster.crash(index) }
         for machine in cluster.machines { try cluster.start(machine) }
         let again = cluster.elect()
@@ -141,12 +141,12 @@ import Testing
         #expect(digests[0] != nil && digests.allSatisfy { $0 == digests[0] })
     }
 
-    @Test func whatIsCommittedAndNotAppliedIsInIt() throws {
+    @Test func committedButUnappliedEntriesAreRestored() throws {
         let (old, leader, client) = try oldCluster()
         let manifest: SnapshotManifest
         var parts: [SnapshotPartFile]
         (manifest, parts) = try cut(old, from: leader)
-        // As if all had recorded when their logs held three more entries: the databases are older, the entries are there.
+        // Simulates a snapshot in which every log holds three more entries that are not applied yet.
         for number in 0..<3 { _ = call("SET late\(number) x", old, leader, client) }
         let node = try #require(old.machines[leader].node)
         let last = node.raft.lastIndex
@@ -155,7 +155,7 @@ import Testing
             parts[index].state.tail = try #require(node.raft.entries(from: applied.next, through: last))
             parts[index].state.lastIndex = last
         }
-        // Two of them are committed, and one node knows it. But the third may have been acknowledged by a run that is over.
+        // One node knows that two are committed. An earlier incarnation may have acknowledged the third.
         let other = (leader + 1) % 3
         parts[other].state.commitIndex = last.previous
         let applied = parts.map(\.state.appliedIndex).max() ?? .zero
@@ -166,13 +166,13 @@ import Testing
         #expect(call("MGET late0 late1 late2", cluster, newLeader, reader) == "*3\r\n$1\r\nx\r\n$1\r\nx\r\n$1\r\nx\r\n")
     }
 
-    @Test func whatNobodyKnowsToBeCommittedAnyMoreIsInIt() throws {
+    @Test func committedEntriesBeyondTheKnownCommitIndexAreRestored() throws {
         let (old, leader, client) = try oldCluster(1)
         for number in 0..<5 { #expect(call("SET last\(number) x", old, leader, client) == "+OK\r\n") }
         old.crash(0)
         try old.start(old.machines[0])
         old.settle()
-        // Before the election: the new run has not heard from anybody what is committed.
+        // Before the election, the new incarnation doesn't know the commit index.
         let (manifest, parts) = try cut(old, from: 0, "TIMEOUT 20")
         try #require(parts[0].state.commitIndex < parts[0].state.lastIndex)
         let restoration = try Restoration(manifest, parts)
@@ -181,7 +181,7 @@ import Testing
         #expect(call("GET last4", cluster, 0, cluster.connect(cluster.machines[0])) == "$1\r\nx\r\n")
     }
 
-    @Test func newRunsAreNotTakenForOldOnes() throws {
+    @Test func newIncarnationsDoNotInheritOldSessions() throws {
         let (old, _, _) = try oldCluster()
         for index in old.machines.indices { old.crash(index) }
         for machine in old.machines { try old.start(machine) }
@@ -200,7 +200,7 @@ import Testing
         }
     }
 
-    @Test func aCommandInPiecesThatNeverEndedIsGone() throws {
+    @Test func anIncompleteFragmentedCommandIsDiscarded() throws {
         let machine = StateMachine(seed: 3)
         func apply(_ index: UInt64, _ words: [[UInt8]], kind: UInt8, first: UInt64) {
             let payload = ByteBuffer()
@@ -227,12 +227,12 @@ import Testing
         #expect(machine.lastApplied(of: NodeID(1))?.number == 1)
         machine.resetSessions()
         #expect(machine.lastApplied(of: NodeID(1)) == nil && machine.digest() != withPiece)
-        // The rest of it, from the new run of the same number, is no command.
+        // A final fragment from a new incarnation with the same number doesn't complete the old command.
         apply(2, [Array("back".utf8)], kind: 3, first: 1)
         #expect(machine.keyCount(0) == 0 && machine.lastApplied(of: NodeID(1))?.number == 1)
     }
 
-    @Test func aClusterThatNeverCommittedGivesAnEmptyOne() throws {
+    @Test func aClusterThatNeverCommittedRestoresAsEmpty() throws {
         let old = try MiniCluster(3)
         old.settle()
         let (manifest, parts) = try cut(old, from: 0, "TIMEOUT 20")
@@ -242,7 +242,7 @@ import Testing
         _ = try start(restoration, nodes: 3)
     }
 
-    @Test func slicesAreBounded() throws {
+    @Test func restoringInSmallSlicesGivesTheSameState() throws {
         let (old, leader, client) = try oldCluster()
         for number in 0..<200 { _ = call("SET big\(number) \(String(repeating: "v", count: 2000))", old, leader, client) }
         let (manifest, parts) = try cut(old, from: leader)
@@ -255,11 +255,11 @@ import Testing
 
     // MARK: partial cuts
 
-    /// A cut of a cluster whose leader acknowledged `SET last x` and is gone before the other nodes know that it is committed.
+    /// A snapshot taken after the leader acknowledged `SET last x` and crashed, before the followers learned of the commit.
     private func cutWithoutTheLeader() throws -> (cut: Cut, leader: NodeID) {
         let (old, leader, client) = try oldCluster()
         old.send("SET last x\r\n", client, old.machines[leader])
-        // Step by step, until the client has its answer.
+        // Run single turns until the client has its reply.
         var answered = false
         for _ in 0..<50 where !answered {
             old.settle(rounds: 1)
@@ -274,7 +274,7 @@ import Testing
         let (cut, leader) = try cutWithoutTheLeader()
         let committed = cut.parts.map(\.state.commitIndex).max() ?? .zero
         let last = cut.parts.map(\.state.lastIndex).max() ?? .zero
-        try #require(committed < last, "nobody who is left knows that the last command is committed")
+        try #require(committed < last, "no surviving node knows that the last command is committed")
         #expect(throws: RestorationError.partsMissing([leader])) { try Restoration(cut.manifest, cut.parts) }
         let restoration = try Restoration(cut.manifest, cut.parts, allowsMissing: true)
         #expect(restoration.reach == .majority && restoration.missing == [leader] && restoration.index == last)
@@ -282,7 +282,7 @@ import Testing
         #expect(call("GET last", cluster, newLeader, cluster.connect(cluster.machines[newLeader])) == "$1\r\nx\r\n")
     }
 
-    @Test func fewerThanAMajorityGiveWhatTheyKnowToBeCommitted() throws {
+    @Test func aMinorityRestoresOnlyUpToItsCommitIndex() throws {
         let (cut, _) = try cutWithoutTheLeader()
         let one = [cut.parts[0]]
         let restoration = try Restoration(cut.manifest, one, allowsMissing: true)
@@ -290,9 +290,9 @@ import Testing
         #expect(restoration.index == one[0].state.commitIndex)
     }
 
-    @Test func theBestLogIsTheOneOfTheLaterTerm() throws {
+    @Test func theLogWithTheLaterTermIsChosen() throws {
         var (cut, _) = try cutWithoutTheLeader()
-        // A longer log of an earlier term, which nobody committed, against a shorter one of a later term.
+        // A longer uncommitted log of an earlier term competes with a shorter log of a later term.
         let last = cut.parts[1].state.lastIndex
         let term = try #require(cut.parts[1].state.logTerm(at: last))
         func extend(_ part: Int, by count: Int, term: Term) {
@@ -323,7 +323,7 @@ import Testing
         } catch { return error }
     }
 
-    @Test func whatIsNoCutIsRefusedByTheNameOfThePart() throws {
+    @Test func anInconsistentCutIsRefusedAndTheErrorNamesThePart() throws {
         let (old, leader, client) = try oldCluster()
         let first = try cut(old, from: leader)
         _ = call("SET more x", old, leader, client)
@@ -335,7 +335,7 @@ import Testing
         let foreign = refusal(first) { $0.parts[1] = second.parts[1] }
         #expect(foreign.map { "\($0)" }?.contains("node \(node): its part is of snapshot \(second.manifest.id)") == true)
         #expect(refusal(first) { $0.parts.append($0.parts[1]) } == .notOneCut("node \(node) has two parts"))
-        // Missing parts excuse nothing about those that are there.
+        // Allowing missing parts doesn't relax the checks on the remaining ones.
         let other = refusal(first, allowsMissing: true) {
             $0.parts[1] = second.parts[1]
             $0.parts.remove(at: 0)
@@ -347,7 +347,7 @@ import Testing
         #expect(leaders.map { "\($0)" }?.contains("a term has one leader") == true)
     }
 
-    @Test func entriesThatCanNotBeAppliedAreRefused() throws {
+    @Test func entriesThatCannotBeAppliedAreRefused() throws {
         let (cut, _) = try cutWithoutTheLeader()
         let best = try #require(cut.parts.max { $0.state.lastIndex < $1.state.lastIndex })
         let node = best.state.run.node

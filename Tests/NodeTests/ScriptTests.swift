@@ -3,7 +3,7 @@ import Testing
 
 @testable import Node
 
-/// What a node shows, counts and holds up of its clients' scripts.
+/// Scripts in MONITOR, INFO, CLIENT PAUSE and KV.ONCE.
 @Suite struct ScriptTests {
     private let cluster: MiniCluster
     private let machine: MiniCluster.Machine
@@ -31,7 +31,7 @@ import Testing
         let lines = cluster.take(monitor, machine).split(separator: "\r\n")
         #expect(lines.count == 3 && lines[0].contains(" [0 ") && lines[0].contains("\"EVAL\" "), "\(lines)")
         #expect(lines[1].hasSuffix(" [3 lua] \"set\" \"k\" \"v\"") && lines[2].hasSuffix(" [3 lua] \"incr\" \"k\""), "\(lines)")
-        // A script that only reads runs on the node alone.
+        // A read-only script runs locally.
         let hash = call("SCRIPT LOAD \"return redis.call('get', KEYS[1])\"").split(separator: "\r\n")[1]
         _ = cluster.take(monitor, machine)
         #expect(call("EVALSHA_RO \(hash) 1 k") == "$-1\r\n")
@@ -41,8 +41,8 @@ import Testing
         #expect(info.contains("cmdstat_incr:calls=1,usec=0,usec_per_call=0.00,rejected_calls=0,failed_calls=1"), "\(info)")
     }
 
-    /// A script that says that it writes nothing isn't held up with the writes.
-    @Test func aPauseOfWritesHoldsScriptsThatMayWrite() {
+    /// CLIENT PAUSE WRITE doesn't hold a script that is declared read-only.
+    @Test func aWritePauseHoldsOnlyScriptsThatMayWrite() {
         let reading = "\"#!lua flags=no-writes\\nreturn 'read'\""
         let hash = call("SCRIPT LOAD \(reading)").split(separator: "\r\n")[1]
         #expect(
@@ -65,7 +65,7 @@ import Testing
             "\(replies)")
     }
 
-    @Test func aCallWithAnIDIsCarriedOutOnce() {
+    @Test func onceExecutesAScriptOnlyOnce() {
         _ = call("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function(k) return redis.call('incr', k[1]) end)\"")
         for _ in 0..<2 {
             #expect(call("KV.ONCE a FCALL f 1 n") == ":1\r\n")

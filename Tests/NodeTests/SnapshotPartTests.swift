@@ -8,9 +8,9 @@ import Testing
 @testable import DistributedSnapshot
 @testable import Node
 
-/// The files of snapshots: how they are written slice by slice, and what is refused.
+/// Snapshot files: incremental writing, and rejection of invalid files.
 @Suite struct SnapshotPartTests {
-    /// Takes a snapshot on a machine and waits for its end.
+    /// Takes a snapshot on a machine and waits until it finishes.
     private func take(_ cluster: MiniCluster, _ machine: MiniCluster.Machine, _ options: String = "") throws -> SnapshotID {
         let client = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200\(options)\r\n", client, machine)
@@ -38,7 +38,7 @@ import Testing
 
     // MARK: the local state in slices
 
-    /// A state with entries of many sizes that are not applied.
+    /// A state with unapplied entries of many sizes.
     private func state() throws -> LocalState {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
@@ -57,9 +57,9 @@ import Testing
     }
 
     @Test(arguments: [1, 12, 13, 14, 700, 16 << 10, 128 << 10, 2 << 20])
-    func slicesOfALocalStateAreItsBytes(budget: Int) throws {
+    func slicedEncodingMatchesWholeEncoding(budget: Int) throws {
         var state = try state()
-        // Slices of a byte of a megabyte take long.
+        // Encoding a megabyte in one-byte slices would be slow.
         if budget < 100 { state.tail.removeAll { $0.payload.count > 1000 } }
         state.lastIndex = LogIndex(state.appliedIndex.rawValue + UInt64(state.tail.count))
         for position in state.tail.indices {
@@ -76,7 +76,7 @@ import Testing
         while !isComplete {
             slice.removeAll()
             isComplete = encoder.encode(into: slice, budgetBytes: budget)
-            // What stands before an entry's payload is not divided, and neither are the facts.
+            // Entry headers and the fixed fields of the state are never split.
             #expect(slice.count <= budget + 13 || sliced.isEmpty)
             #expect(!slice.isEmpty)
             sliced.append(slice.view)
@@ -85,7 +85,7 @@ import Testing
         #expect(!state.tail.isEmpty && LocalState(decoding: sliced.view) == state)
     }
 
-    /// Megabytes that nobody has acknowledged are in the part, and no turn encodes more than its slice of them.
+    /// The part includes megabytes of unacknowledged entries, and no turn encodes more than one slice of them.
     @Test func aLongTailIsWrittenSliceBySlice() throws {
         let cluster = try MiniCluster(3) { $0.stateFiles.chunkBytes = 8192 }
         let leader = cluster.elect()
@@ -118,9 +118,9 @@ import Testing
         #expect(file.state.tail == state.tail)
     }
 
-    /// What was in flight is written slice by slice too, wherever a slice ends.
+    /// Channel contents are also written in slices, with any slice boundary.
     @Test(arguments: [1_000, 4_096, 100_000])
-    func longContentsAreWrittenSliceBySlice(budget: Int) throws {
+    func longChannelContentsAreWrittenSliceBySlice(budget: Int) throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let node = try #require(cluster.machines[0].node)
@@ -154,7 +154,7 @@ import Testing
 
     // MARK: damage
 
-    /// Each byte counts. (Of the padding, which the container's own tests flip whole, every 16th.)
+    /// Flips every byte, except that only every 16th padding byte is flipped. The container's own tests cover all padding.
     @Test func everyFlippedByteOfAPartAndOfAManifestIsRefused() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
@@ -169,12 +169,16 @@ import Testing
         #expect(try manifest(cut, cluster)?.outcome == .complete)
         for position in part.indices where part[position] != 0 || position % 4096 < 200 || position % 16 == 5 {
             part[position] ^= 1 << UInt8(position % 8)
-            #expect(throws: StorageError.self, "byte \(position) of the part does not matter") { try load(part, cluster) }
+            #expect(throws: StorageError.self, "a flip of byte \(position) of the part is not detected") {
+                try load(part, cluster)
+            }
             part[position] ^= 1 << UInt8(position % 8)
         }
         for position in cut.indices where cut[position] != 0 || position % 4096 < 200 || position % 16 == 5 {
             cut[position] ^= 1 << UInt8(position % 8)
-            #expect(throws: StorageError.self, "byte \(position) of the manifest does not matter") { try manifest(cut, cluster) }
+            #expect(throws: StorageError.self, "a flip of byte \(position) of the manifest is not detected") {
+                try manifest(cut, cluster)
+            }
             cut[position] ^= 1 << UInt8(position % 8)
         }
         for length in stride(from: 0, to: part.count, by: 509) {
@@ -185,7 +189,7 @@ import Testing
         #expect(throws: StorageError.self) { try load(part, cluster, node: NodeID(2)) }
     }
 
-    @Test func aManifestThatAStartCannotReadGoesWithItsPart() throws {
+    @Test func anUnreadableManifestIsRemovedWithItsPart() throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -200,8 +204,8 @@ import Testing
         #expect(machine.disk.files[name] == nil && machine.disk.files[SnapshotFile.part(id).name] == nil)
     }
 
-    /// Files whose every checksum is right, made of sections that do not belong together.
-    @Test func sectionsThatDoNotBelongTogetherAreRefused() throws {
+    /// Files with valid checksums, assembled from mismatched sections.
+    @Test func mismatchedSectionsAreRefused() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -252,7 +256,7 @@ import Testing
             sections[section] = other[section]
             #expect(!isWhole(header, sections), "\(section) of another node")
         }
-        // A database that is not the summary's.
+        // The database doesn't match the digest in the summary.
         var part = try #require((good[.channels] ?? []).withView { SnapshotPart(decoding: $0) })
         part.summary.stateDigest ^= 1
         let channels = ByteBuffer()
@@ -276,7 +280,7 @@ import Testing
 
     // MARK: a full disk
 
-    @Test func aDiskThatIsFullInTheMiddleOfAPartCostsThatPart() throws {
+    @Test func aFullDiskDuringAPartFailsOnlyThatPart() throws {
         let cluster = try MiniCluster(3) {
             $0.stateFiles.chunkBytes = 8192
             $0.stateFiles.idleTurnBytes = 2048
@@ -294,10 +298,10 @@ import Testing
         #expect(manifest.outcome == .partial && !manifest.isStrict && manifest.parts.count == 2)
         #expect(manifest.missing.map(\.node) == [full.id] && manifest.missing.map(\.reason) == [.recordFailed])
         #expect(full.roomForGrowing < 30_000, "the beginning was written")
-        #expect(!full.disk.files.keys.contains { $0.text.hasPrefix("part-") }, "nothing of it is left")
+        #expect(!full.disk.files.keys.contains { $0.text.hasPrefix("part-") }, "the partial file is removed")
         #expect(full.lines.contains { $0.contains("the part could not be written: the disk is full") })
         #expect(full.node?.components.archive.jobs.isEmpty == true && full.node?.machine.openViews == 0 && full.exit == nil)
-        // The node goes on, and takes part when there is room again.
+        // The node keeps serving, and takes part in snapshots again once it has free space.
         let user = cluster.connect(full)
         cluster.send("SET key0 new\r\nGET key0\r\n", user, full)
         cluster.run(milliseconds: 50)
@@ -305,7 +309,7 @@ import Testing
         full.roomForGrowing = .max
         let third = try take(cluster, machine)
         #expect(machine.node?.components.archive[third]?.outcome == .complete)
-        // The initiator's own disk.
+        // The same for the initiator's disk.
         machine.roomForGrowing = 30_000
         let last = try take(cluster, machine)
         let second = try #require(machine.node?.components.archive[last]?.manifest)

@@ -5,7 +5,7 @@ import Testing
 @testable import DistributedSnapshot
 @testable import Node
 
-/// Snapshot parts give way to the data: they are dropped before a write is refused, and never use the disk reserve.
+/// Data has priority over snapshot parts: parts are dropped before a write is refused, and never use the disk reserve.
 @Suite struct SnapshotSpaceTests {
     private let cluster: MiniCluster
     private let machine: MiniCluster.Machine

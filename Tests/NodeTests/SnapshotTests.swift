@@ -9,8 +9,7 @@ import Testing
 
 @testable import Node
 
-/// Distributed snapshots as operators see them: begun and asked for over client connections, without any fault. (Under faults the simulator
-/// judges them.)
+/// Distributed snapshots as operators use them, through client commands. The simulator tests them under random faults.
 @Suite struct SnapshotTests {
     private func call(_ text: String, _ cluster: MiniCluster, _ machine: MiniCluster.Machine, _ client: ConnectionID) -> String {
         cluster.send(text + "\r\n", client, machine)
@@ -18,7 +17,7 @@ import Testing
         return cluster.take(client, machine)
     }
 
-    /// A snapshot that is over. (While there is work for clients, state is encoded at a rate.)
+    /// Takes a snapshot and waits until it finishes. Encoding is rate-limited while clients are active.
     private func take(_ cluster: MiniCluster, _ machine: MiniCluster.Machine, _ client: ConnectionID) throws -> SnapshotID {
         let id = try id(call("KV.SNAPSHOT TAKE", cluster, machine, client))
         cluster.run(milliseconds: 10)
@@ -63,7 +62,7 @@ import Testing
                 == "-ERR the timeout of a snapshot is 1 to 3600000 milliseconds\r\n")
     }
 
-    @Test func withoutTheOthersASnapshotSaysWhoIsMissing() throws {
+    @Test func aPartialSnapshotListsTheMissingNodes() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         cluster.crash(1)
@@ -88,15 +87,15 @@ import Testing
         #expect(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client) == "-ERR the snapshot has finished\r\n")
     }
 
-    /// A restoration counts on a part's log to have all that its node acknowledged.
-    @Test func thePartOfANodeThatForgotSomethingIsMissing() throws {
+    /// A restore assumes that a part's log contains every entry that its node acknowledged.
+    @Test func aNodeThatLostDataContributesNoPart() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
         let (emptied, other) = ((leader + 1) % 3, (leader + 2) % 3)
         cluster.run(milliseconds: 200)
         cluster.crash(emptied)
-        // Without the third member nobody can give the emptied one its state back.
+        // Without the third member there is no quorum, so the emptied node can't resync.
         cluster.crash(other)
         cluster.machines[emptied].disk.files = [:]
         try cluster.start(cluster.machines[emptied])
@@ -110,7 +109,7 @@ import Testing
         #expect(manifest.missing.contains { $0.node == cluster.machines[emptied].id && $0.reason == .recordFailed })
     }
 
-    @Test func repliesWaitForTheMarkersAndNotForEver() throws {
+    @Test func repliesWaitForMarkersOnlyUntilATimeout() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -134,7 +133,7 @@ import Testing
         #expect(item.outcome == .complete && item.manifest?.isStrict == false)
     }
 
-    @Test func aShorterHoldEndsWithTheMarkers() throws {
+    @Test func heldRepliesAreReleasedWhenTheMarkersArrive() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -150,7 +149,7 @@ import Testing
         #expect(machine.node?.components.archive[id]?.manifest?.isStrict == true)
     }
 
-    @Test func aLocalStateSurvivesItsBytes() throws {
+    @Test func aLocalStateRoundTrips() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -172,7 +171,7 @@ import Testing
 
     // MARK: files
 
-    /// A file of a snapshot, fetched as a client does.
+    /// Fetches a snapshot file with KV.SNAPSHOT FETCH.
     private func fetch(
         _ id: SnapshotID, _ kind: String, _ cluster: MiniCluster, _ machine: MiniCluster.Machine, _ client: ConnectionID
     ) -> [UInt8] {
@@ -209,7 +208,7 @@ import Testing
         let machine = cluster.machines[leader]
         let client = cluster.connect(machine)
         for number in 0..<300 { _ = call("SET key\(number) \(number)", cluster, machine, client) }
-        // Until all have heard what is committed.
+        // Wait until all nodes know the commit index.
         cluster.run(milliseconds: 100)
         let expected = try #require(machine.node?.machine.digest())
         let id = try take(cluster, machine, client)
@@ -220,7 +219,7 @@ import Testing
             let file = try load(bytes, of: other.id, cluster)
             #expect(file.machine.keyCount(0) == 300 && file.state.run.node == other.id && file.part.id == id)
             if other === machine { #expect(file.machine.digest() == expected) }
-            // Whatever byte is another one, the file is refused.
+            // Changing any byte makes the file invalid.
             for offset in stride(from: 0, to: bytes.count, by: 97) {
                 var damaged = bytes
                 damaged[offset] ^= 0x20
@@ -235,7 +234,7 @@ import Testing
         )
     }
 
-    @Test func partsOutliveTheRunAndCanBeRemoved() throws {
+    @Test func partsSurviveARestartAndCanBeRemoved() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -267,8 +266,8 @@ import Testing
         #expect(parts.count == SnapshotFile.keptMax && machine.node?.components.archive.items.count == 12)
     }
 
-    /// The initiator has written its manifest and goes down before a word of it has left. What the manifest names can be fetched all the same.
-    @Test func aPartThatWasReportedIsKeptThoughNobodySaysWhatForItCounts() throws {
+    /// The initiator writes its manifest and crashes before it announces the outcome. The listed parts can still be fetched.
+    @Test func aReportedPartIsKeptWhenTheOutcomeIsUnknown() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -295,8 +294,8 @@ import Testing
         }
     }
 
-    /// A node begins anew behind its report, hears nothing of the end, and keeps its part.
-    @Test func aPartOfAnEarlierRunIsKeptUntilItIsKnownToCountForNothing() throws {
+    /// A node restarts after reporting its part, never learns the outcome, and keeps the part.
+    @Test func aPartFromAnEarlierIncarnationIsKeptUntilAborted() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]
@@ -317,7 +316,7 @@ import Testing
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
         #expect(cluster.machines[1].node?.components.archive[id]?.partBytes != nil && cluster.machines[1].disk.files[name] != nil)
-        // An end that its initiator tells is another thing.
+        // An abort announced by the initiator removes the part.
         cluster.machines[1].node?.components.archive.end(id, .aborted, now: cluster.now)
         cluster.run(milliseconds: 5)
         #expect(cluster.machines[1].disk.files[name] == nil)
@@ -351,20 +350,20 @@ import Testing
         return (manifest, parts)
     }
 
-    @Test func aCutKeepsItsInvariants() throws {
+    @Test func verificationDetectsEachViolatedInvariant() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
         let writer = cluster.connect(cluster.machines[leader])
         for number in 0..<20 { _ = call("SET key\(number) x", cluster, cluster.machines[leader], writer) }
-        // Until all have heard what is committed.
+        // Wait until all nodes know the commit index.
         cluster.run(milliseconds: 100)
         let (manifest, parts) = try cut(cluster)
         let good = CutVerification(manifest, parts)
         #expect(good.holds, "\(good.checks)")
         #expect(good.checks.map(\.count).allSatisfy { $0 > 0 }, "\(good.checks)")
 
-        // Each invariant notices what breaks it.
+        // Each check detects a violation of its invariant.
         func broken(_ edit: (inout SnapshotManifest, inout [SnapshotPartFile]) -> Void) -> [Int] {
             var (manifest, parts) = (manifest, parts)
             edit(&manifest, &parts)
@@ -382,7 +381,7 @@ import Testing
             .contains(where: { $0 == 3 || $0 == 5 }))
         #expect(
             broken { manifest, parts in
-                // As if all had applied the same.
+                // Pretend that all nodes have the same applied index.
                 for index in parts.indices { parts[index].state.appliedIndex = parts[0].state.appliedIndex }
                 parts[1].part.summary.stateDigest ^= 1
                 if let listed = manifest.parts.firstIndex(where: { $0.run == parts[1].part.run }) {

@@ -5,8 +5,7 @@ import Testing
 
 @testable import Node
 
-/// State files that are not what they seem, at a start and on their way to another node: each case was once a mutation that no other
-/// test noticed.
+/// Damaged or mismatched state files, at start-up and during transfer. Each case covers a mutant that no other test detected.
 @Suite struct StateFileDamageTests {
     private func cluster(_ nodes: UInt32) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
@@ -30,7 +29,7 @@ import Testing
         cluster.run(milliseconds: 20)
     }
 
-    /// The file under a name, with the header and the sections changed.
+    /// Rewrites a state file with an edited header and sections, and valid checksums.
     private func forged(
         _ file: [UInt8], _ cluster: MiniCluster, _ edit: (inout StateFileHeader, inout [(StateFileSection, [UInt8])]) -> Void
     ) throws -> [UInt8] {
@@ -52,7 +51,7 @@ import Testing
         return bytes
     }
 
-    @Test func aStartPassesOverWhatIsNotItsStateAndSaysSo() throws {
+    @Test func startUpSkipsAndLogsInvalidStateFiles() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -89,12 +88,12 @@ import Testing
             cluster.send("GET n\r\n", reader, machine)
             cluster.run(milliseconds: 5)
             #expect(cluster.take(reader, machine) == "$3\r\n600\r\n", "\(what)")
-            #expect(machine.disk.files[unfinished] == nil, "what was never finished is removed")
+            #expect(machine.disk.files[unfinished] == nil, "unfinished files are removed")
             cluster.crash(0)
         }
     }
 
-    @Test func aFileThatIsRefusedInTheMiddleLeavesNothing() throws {
+    @Test func aFailedWriteLeavesNoPartialFile() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -109,8 +108,8 @@ import Testing
         #expect(!machine.disk.files.keys.contains { StateFileFormat.isUnfinished($0) })
     }
 
-    /// What a node was given is its only file; its own of before are gone.
-    @Test func anInstallTakesThePlaceOfAllFilesOfBefore() throws {
+    /// After an install, the fetched file is the node's only state file.
+    @Test func anInstallReplacesAllEarlierStateFiles() throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -130,7 +129,7 @@ import Testing
             node.components.installer.retired.isEmpty && node.machine.digest() == cluster.machines[leader].node?.machine.digest())
     }
 
-    /// A node that was away has still to hear of the newest term.
+    /// A node that was down may not know the latest term yet.
     @Test func aFileOfALaterTermIsNotReportedAsDamaged() throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
@@ -153,8 +152,8 @@ import Testing
         #expect(away.node?.stateFilesInstalled == 1)
     }
 
-    /// The leader does not know that its file is damaged until somebody reads it.
-    @Test func aDamagedFileIsReportedToItsOwnerWhoWritesAnother() throws {
+    /// The leader doesn't know that its file is damaged until a follower fetches it.
+    @Test func aDamagedFileIsReportedToTheLeaderAndRewritten() throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -172,8 +171,8 @@ import Testing
         cluster.run(milliseconds: 1_500)
         #expect(machine.lines.contains { $0.contains("says that \(damaged[1].text) is damaged") }, "\(machine.lines.suffix(20))")
         #expect(away.node?.stateFilesInstalled == 1)
-        // The other one may have its name.
-        #expect(machine.disk.files[damaged[1]] != bytes, "a damaged file goes when there is another")
+        // The replacement may have the same name.
+        #expect(machine.disk.files[damaged[1]] != bytes, "a damaged file is removed once it has a replacement")
         #expect(away.node?.machine.digest() == machine.node?.machine.digest())
     }
 }

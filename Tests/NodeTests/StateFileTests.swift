@@ -6,9 +6,9 @@ import Node
 import Storage
 import Testing
 
-/// State files on whole nodes: written, used at the next start, sent to a node that was away.
+/// State files on whole nodes: writing them, loading them at start-up, and sending them to a lagging node.
 @Suite struct StateFileTests {
-    /// Log segments of 64 KiB and a state file for every 64 KiB of log: everything happens within a few hundred commands.
+    /// Log segments of 64 KiB and a state file per 64 KiB of log, so a few hundred commands exercise every step.
     private func cluster(_ nodes: UInt32) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
             options.log.segmentBytes = 1 << 16
@@ -29,7 +29,7 @@ import Testing
         cluster.run(milliseconds: 20)
     }
 
-    @Test func theLogStaysBoundedAndAStartNeedsOnlyWhatIsLeft() throws {
+    @Test func theLogStaysBoundedAndTheNodeRestartsAfterCompaction() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -61,7 +61,7 @@ import Testing
         #expect(cluster.take(reader, machine) == "+OK\r\n")
     }
 
-    @Test func aDamagedNewestFileCostsNothingButTime() throws {
+    @Test func startUpFallsBackToTheOlderFileIfTheNewestIsDamaged() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -76,7 +76,7 @@ import Testing
             machine.disk.files = disk
             machine.disk.files[names[1]]?[position] ^= 1
             machine.effects = NodeEffects()
-            // Byte 9 is the version: a file of another version is not passed over.
+            // Byte 9 is the format version. An unknown version is an error, and the file is not skipped.
             if position == 9 {
                 #expect(throws: StorageError.self) { try cluster.start(machine) }
                 continue
@@ -91,7 +91,7 @@ import Testing
             #expect(cluster.take(reader, machine) == "$3\r\n600\r\n")
             cluster.crash(0)
         }
-        // Both are damaged: the log does not reach back.
+        // With both files damaged, the compacted log can't rebuild the state.
         machine.disk.files = disk
         machine.effects = NodeEffects()
         for name in names { machine.disk.files[name]?[size / 2] ^= 1 }
@@ -111,7 +111,7 @@ import Testing
         }
     }
 
-    @Test func aNodeThatWasAwayTooLongGetsAStateFile() throws {
+    @Test func aFollowerThatNeedsCompactedEntriesGetsAStateFile() throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -129,7 +129,7 @@ import Testing
         #expect(cluster.machines[away].lines.contains { $0.contains("installed the state file of node") })
         let digests = cluster.machines.compactMap { $0.node?.machine.digest() }
         #expect(digests.count == 3 && digests.allSatisfy { $0 == digests[0] })
-        // It is a full member again: it serves, and starts from what it was given.
+        // It is a full member again: it serves clients and can restart from the fetched file.
         let reader = cluster.connect(cluster.machines[away])
         cluster.send("INCR n\r\nGET n\r\n", reader, cluster.machines[away])
         cluster.run(milliseconds: 50)
@@ -141,33 +141,34 @@ import Testing
         #expect(cluster.machines[away].node?.machine.digest() == machine.node?.machine.digest())
     }
 
-    /// The third node is down, and further behind than the leader's log reaches.
+    /// The third node is down and needs entries that the leader has compacted.
     private func clusterWithWholeLogAtOneFollower() throws -> (
-        MiniCluster, leader: MiniCluster.Machine, heir: MiniCluster.Machine, behind: MiniCluster.Machine
+        MiniCluster, leader: MiniCluster.Machine, successor: MiniCluster.Machine, behind: MiniCluster.Machine
     ) {
         let cluster = try cluster(3)
         let first = cluster.elect()
         try #require(first >= 0)
         let (next, away) = ((first + 1) % 3, (first + 2) % 3)
-        let (leader, heir, behind) = (cluster.machines[first], cluster.machines[next], cluster.machines[away])
+        let (leader, successor, behind) = (cluster.machines[first], cluster.machines[next], cluster.machines[away])
         let usual = cluster.configure
         cluster.configure = { options in
             usual(&options)
-            if options.id == heir.id { options.stateFiles.logBytesMin = 1 << 30 }
+            if options.id == successor.id { options.stateFiles.logBytesMin = 1 << 30 }
         }
         cluster.crash(next)
-        try cluster.start(heir)
+        try cluster.start(successor)
         cluster.run(milliseconds: 600)
         cluster.crash(away)
         write(1...900, cluster.connect(leader), leader, cluster)
-        return (cluster, leader, heir, behind)
+        return (cluster, leader, successor, behind)
     }
 
-    /// Paper, Figure 13, step 6. It takes a second leader with the whole log that does not know yet what the first had committed.
+    /// Raft paper, Figure 13, step 6. This needs a second leader that has the whole log but not yet the first leader's commit
+    /// index.
     @Test(.long, arguments: [false, true])
-    func entriesThatOvertakeAStateFileStayBehindIt(crashesBeforeTheirWrite: Bool) throws {
-        let (cluster, leader, heir, behind) = try clusterWithWholeLogAtOneFollower()
-        let (first, next, away) = (Int(leader.id.rawValue) - 1, Int(heir.id.rawValue) - 1, Int(behind.id.rawValue) - 1)
+    func entriesAfterAStateFileAreKeptWhenItIsInstalled(crashesBeforeTheirWrite: Bool) throws {
+        let (cluster, leader, successor, behind) = try clusterWithWholeLogAtOneFollower()
+        let (first, next, away) = (Int(leader.id.rawValue) - 1, Int(successor.id.rawValue) - 1, Int(behind.id.rawValue) - 1)
         try #require(cluster.ask("SAVE", leader, milliseconds: 100) == "+OK\r\n")
         let end = try #require(leader.node).raft.commitIndex
         cluster.crash(next)
@@ -182,7 +183,7 @@ import Testing
         try cluster.start(behind)
         for _ in 0..<3_000 where behind.stateFiles.isEmpty { cluster.run(milliseconds: 1) }
         cluster.crash(first)
-        try cluster.start(heir)
+        try cluster.start(successor)
         let node = try #require(behind.node)
         for _ in 0..<5_000 where node.raft.lastIndex < end { cluster.run(milliseconds: 1) }
         let last = node.raft.lastIndex
@@ -196,18 +197,18 @@ import Testing
         cluster.crash(away)
         try cluster.start(behind)
         #expect(cluster.ask("INCR n", behind, milliseconds: 3_000) == ":901\r\n")
-        #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
+        #expect(behind.node?.machine.digest() == successor.node?.machine.digest())
     }
 
-    @Test func aFetchEndsWhenEntriesComeInThePlaceOfItsFirstPiece() throws {
-        let (cluster, leader, heir, behind) = try clusterWithWholeLogAtOneFollower()
+    @Test func aFetchIsCancelledWhenEntriesArriveBeforeItsFirstChunk() throws {
+        let (cluster, leader, successor, behind) = try clusterWithWholeLogAtOneFollower()
         cluster.holds = { machine, action in if case .read = action { machine === leader } else { false } }
         try cluster.start(behind)
         cluster.run(milliseconds: 600)
         try #require(behind.lines.contains { $0.contains("fetching a state file") })
         cluster.crash(Int(leader.id.rawValue) - 1)
         cluster.run(milliseconds: 4_000)
-        #expect(behind.node?.machine.digest() == heir.node?.machine.digest())
+        #expect(behind.node?.machine.digest() == successor.node?.machine.digest())
         #expect(behind.node?.stateFilesInstalled == 0 && behind.node?.leftover == nil)
     }
 
@@ -218,7 +219,9 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("SET a 1\r\nLASTSAVE\r\nSAVE\r\n", client, machine)
         cluster.run(milliseconds: 20)
-        #expect(cluster.take(client, machine) == "+OK\r\n:1700000000\r\n+OK\r\n", "without a file it is the node's start")
+        #expect(
+            cluster.take(client, machine) == "+OK\r\n:1700000000\r\n+OK\r\n",
+            "without a state file, LASTSAVE is the node's start time")
         #expect(machine.stateFiles.count == 1)
         cluster.send("LASTSAVE\r\nBGSAVE\r\n", client, machine)
         cluster.run(milliseconds: 20)
@@ -237,8 +240,8 @@ import Testing
         }
     }
 
-    /// A disk that refuses the file harms nothing: the log is kept, and the next attempt is told apart.
-    @Test func aRefusedStateFileIsGivenUp() throws {
+    /// A failed write is harmless: the log is kept, and a later attempt starts afresh.
+    @Test func aFailedSaveIsReportedAndRetried() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -253,7 +256,7 @@ import Testing
                 == "+OK\r\n-ERR the state file could not be written: the disk is full\r\n+OK\r\n")
         #expect(machine.stateFiles.isEmpty)
         cluster.refusesGrowingFiles = false
-        // The node does it by itself, and then says no more that anything is wrong.
+        // The node retries automatically, and then clears the warning.
         cluster.send("INFO persistence\r\n", client, machine)
         cluster.run(milliseconds: 9_000)
         #expect(cluster.take(client, machine).contains("storage_warning:writing the last state file failed"))

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Node
 
-/// Starting and installing a state file: both leave a complete node, and neither needs memory for two states.
+/// Start-up and state file installs both leave a fully working node, and neither needs memory for two states.
 @Suite struct StateReplacementTests {
     private func cluster(_ nodes: UInt32) throws -> MiniCluster {
         try MiniCluster(nodes) { options in
@@ -82,7 +82,7 @@ import Testing
         #expect(cluster.take(reader, follower) == ":2\r\n")
     }
 
-    @Test(arguments: [1 << 16, 1 << 16 + 1, 1 << 17, 3_000_001]) func longStringIsLoadedInPieces(bytes: Int) throws {
+    @Test(arguments: [1 << 16, 1 << 16 + 1, 1 << 17, 3_000_001]) func longStringIsLoadedInChunks(bytes: Int) throws {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
         let only = cluster.machines[0]

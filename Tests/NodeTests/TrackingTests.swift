@@ -2,9 +2,9 @@ import Base
 import Node
 import Testing
 
-/// CLIENT TRACKING: clients that keep what they have read hear of changes, whoever makes them.
+/// CLIENT TRACKING: a client that caches keys gets invalidations, whichever client changes them.
 @Suite struct TrackingTests {
-    /// A cluster with a client in protocol 3 on the first node, and one that writes on the last.
+    /// A cluster with a RESP3 reader on the first node and a writer on the last.
     private struct Scene {
         let cluster: MiniCluster
         let reader: ConnectionID
@@ -21,7 +21,7 @@ import Testing
             #expect(read("CLIENT TRACKING \(tracking)") == "+OK ")
         }
 
-        /// What the reader receives after a command, line ends as blanks.
+        /// Sends a command as the reader. Returns what it receives, with line ends replaced by spaces.
         func read(_ command: String) -> String {
             cluster.send(command + "\r\n", reader, here)
             return hear()
@@ -49,7 +49,7 @@ import Testing
         ">2 $10 invalidate *\(keys.count) " + keys.map { "$\($0.count) \($0) " }.joined()
     }
 
-    @Test func whoHasReadAKeyHearsOnceWhenItChanges() throws {
+    @Test func aKeyIsInvalidatedOncePerRead() throws {
         let scene = try Scene()
         scene.write("SET a 1")
         #expect(scene.hear() == "")
@@ -58,7 +58,7 @@ import Testing
         #expect(scene.hear() == TrackingTests.invalid("a"))
         scene.write("SET a 3")
         #expect(scene.hear() == "")
-        // An absent key is something that was read, too.
+        // Reading a missing key also tracks it.
         #expect(scene.read("MGET a none") == "*2 $1 3 _ ")
         scene.write("MSET none 1 other 2")
         #expect(scene.hear() == TrackingTests.invalid("none"))
@@ -67,9 +67,9 @@ import Testing
         #expect(scene.hear() == "")
     }
 
-    /// As in Redis 7.0: the keys that a script is given are what it has read, if it reads anything.
+    /// As in Redis 7.0, a script that reads any key tracks all its declared keys.
     @Test(arguments: ["EVAL \"$\" 2 a b", "EVAL_RO \"$\" 2 a b", "FCALL_RO f 2 a b", "MULTI\r\nEVAL \"$\" 2 a b\r\nEXEC"])
-    func whoseScriptReadsHearsOfItsKeys(call: String) throws {
+    func aScriptThatReadsTracksItsDeclaredKeys(call: String) throws {
         let scene = try Scene()
         for (body, isTold) in [("redis.call('ping')", false), ("redis.call('get', 'c')", true)] {
             scene.write(
@@ -79,7 +79,7 @@ import Testing
             scene.write("MSET b 1 c 1")
             #expect(scene.hear() == (isTold ? TrackingTests.invalid("b") : ""), "\(body)")
         }
-        // What it changes behind that is told, and what it changed before is not.
+        // Only keys that the script changes after its read are invalidated.
         #expect(
             scene.read("EVAL \"redis.call('set', KEYS[1], 1) redis.call('get', 'c') redis.call('set', KEYS[2], 1)\" 2 d e")
                 == "_ " + TrackingTests.invalid("e"))
@@ -87,32 +87,32 @@ import Testing
         #expect(scene.hear() == TrackingTests.invalid("d"))
     }
 
-    @Test func ownChangesAreToldBehindTheirReply() throws {
+    @Test func ownWritesAreInvalidatedAfterTheirReply() throws {
         let scene = try Scene()
         #expect(
             scene.read("GET a\r\nSET a 1\r\nGET a\r\nSET a 2") == "_ +OK " + TrackingTests.invalid("a") + "$1 1 +OK "
                 + TrackingTests.invalid("a"))
         let quiet = try Scene("ON NOLOOP")
         #expect(quiet.read("GET a\r\nSET a 1") == "_ +OK ")
-        // It may have kept what it wrote, and has to hear of the next change.
+        // The client may have cached the value that it wrote, so the key stays tracked.
         quiet.write("SET a 2")
         #expect(quiet.hear() == TrackingTests.invalid("a"))
-        // What it had waited for is its own change, and what served it is not.
+        // NOLOOP suppresses the changes of the client's own blocked command, but not the push that unblocked it.
         #expect(quiet.read("LLEN from\r\nLLEN to\r\nBLMOVE from to LEFT LEFT 0") == ":0 :0 ")
         quiet.write("RPUSH from x")
         #expect(quiet.hear() == "$1 x " + TrackingTests.invalid("from"))
     }
 
-    @Test(arguments: ["ON NOLOOP", "ON BCAST NOLOOP"]) func anExpiryIsNoOwnChangeOfWhoComesUponIt(tracking: String) throws {
+    @Test(arguments: ["ON NOLOOP", "ON BCAST NOLOOP"]) func noLoopClientIsInvalidatedOnLazyExpiry(tracking: String) throws {
         let scene = try Scene(tracking, nodes: 1)
         #expect(scene.read("SET a 1 PX 500\r\nGET a") == "+OK $1 1 ")
-        // So its command is in the first entry behind the deadline.
+        // Jump ahead, so that the client's command is in the first entry after the expiry time.
         scene.cluster.now.instant = scene.cluster.now.instant + .milliseconds(500)
         scene.cluster.now.wall = WallTime(microseconds: scene.cluster.now.wall.microseconds + 500_000)
         #expect(scene.read("PEXPIRE a 100") == ":0 " + TrackingTests.invalid("a"))
     }
 
-    @Test func expiredAndFlushedKeysAreInvalid() throws {
+    @Test func expiredAndFlushedKeysAreInvalidated() throws {
         let scene = try Scene()
         scene.write("SET a 1 PX 200")
         #expect(scene.read("GET a") == "$1 1 ")
@@ -124,7 +124,7 @@ import Testing
         #expect(scene.hear() == ">2 $10 invalidate _ ")
     }
 
-    @Test func cachingIsAboutOneCommand() throws {
+    @Test func clientCachingAppliesToOneCommand() throws {
         let scene = try Scene("ON OPTIN")
         #expect(scene.read("GET a\r\nCLIENT CACHING YES\r\nGET b\r\nGET c") == "_ +OK _ _ ")
         scene.write("MSET a 1 b 1 c 1")
@@ -149,7 +149,7 @@ import Testing
         #expect(scene.figure("tracking_total_prefixes") == "0")
     }
 
-    @Test func whatHasNoRoomIsInvalidatedBehindTheReply() throws {
+    @Test func keysEvictedFromTheTrackingTableAreInvalidatedAfterTheReply() throws {
         let scene = try Scene()
         #expect(scene.read("CONFIG SET tracking-table-max-keys 2") == "+OK ")
         #expect(scene.read("MGET a b c") == "*3 _ _ _ " + TrackingTests.invalid("a"))
@@ -157,7 +157,7 @@ import Testing
         #expect(scene.figure("tracking_clients") == "1")
     }
 
-    @Test func aRedirectionThatIsGoneIsToldToTheClient() throws {
+    @Test func aBrokenRedirectIsReportedToTheClient() throws {
         let scene = try Scene()
         let other = scene.cluster.connect(scene.here)
         scene.cluster.send("HELLO 3\r\n", other, scene.here)
@@ -177,7 +177,7 @@ import Testing
         #expect(scene.read("CLIENT TRACKING ON REDIRECT 999") == "-ERR The client ID you want redirect to does not exist ")
     }
 
-    /// With protocol 2 a connection that listens may name itself: one is enough then.
+    /// In RESP2 a subscribed connection may redirect to itself, so one connection is enough.
     @Test func aConnectionMayRedirectToItself() throws {
         let scene = try Scene()
         let own = scene.cluster.connect(scene.here)
@@ -191,7 +191,7 @@ import Testing
                 == "*3 $7 message $20 __redis__:invalidate *1 $2 p1 ")
     }
 
-    @Test func aNodeThatIsCutOffEndsWhatItsClientsKeep() throws {
+    @Test func aPartitionedNodeInvalidatesAllClientCaches() throws {
         let scene = try Scene()
         #expect(scene.read("GET a") == "_ ")
         scene.cluster.silent = [0]
@@ -202,8 +202,8 @@ import Testing
         #expect(scene.hear() == "")
     }
 
-    /// A read that had its confirmation may wait for a slow client until all were told to keep nothing.
-    @Test func whatIsReadAfterThatIsNotKeptEither() throws {
+    /// A confirmed read can wait for a slow reader until after the node has invalidated all caches.
+    @Test func aDelayedReadDuringAPartitionIsAlsoInvalidated() throws {
         let scene = try Scene()
         scene.write("SETRANGE large \(2 << 20) x")
         scene.cluster.deaf = [scene.reader.rawValue]
@@ -214,8 +214,9 @@ import Testing
         #expect(scene.hear().suffix(60).hasSuffix(">2 $10 invalidate _ _ >2 $10 invalidate _ "))
     }
 
-    /// What a transaction changes before it reads a key is no news to its client; a flush is news once, whatever was there.
-    @Test func transactionsAndFlushes() throws {
+    /// A transaction's write before its read causes no invalidation. A flush sends one invalidation, even if the database is
+    /// empty.
+    @Test func transactionsTrackOnlyAfterTheirReadAndFlushesInvalidateOnce() throws {
         let scene = try Scene()
         #expect(scene.read("MULTI") == "+OK " && scene.read("SET a 1") == "+QUEUED " && scene.read("GET a") == "+QUEUED ")
         #expect(scene.read("EXEC") == "*2 +OK $1 1 ")
@@ -229,8 +230,8 @@ import Testing
         }
     }
 
-    /// A command that had waited replies before its client hears what it has changed, and whole, whatever else is told of that.
-    @Test func whoHadWaitedIsAnsweredFirst() throws {
+    /// A blocked command's complete reply precedes its invalidations, even if it also triggers keyspace events.
+    @Test func anUnblockedCommandRepliesBeforeItsInvalidations() throws {
         let scene = try Scene()
         scene.write("CONFIG SET notify-keyspace-events KEA")
         let listener = scene.cluster.connect(scene.here)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Node
 
-/// Transactions through a node: what its clients get, in which order, and what the cluster has afterwards.
+/// Transactions on a node: replies, their order, and the resulting state.
 @Suite struct TransactionTests {
     private func start(_ count: UInt32 = 1, configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> Scene {
         let cluster = try MiniCluster(count, configure: configure)
@@ -17,14 +17,14 @@ import Testing
         let cluster: MiniCluster
         let machine: MiniCluster.Machine
 
-        /// Sends lines in one go, and returns the lines of all replies.
+        /// Sends the lines as one pipeline, and returns the lines of all replies.
         func call(_ lines: [String], _ client: ConnectionID) -> [String] {
             cluster.send(lines.map { $0 + "\r\n" }.joined(), client, machine)
             cluster.run(milliseconds: 10)
             return cluster.take(client, machine).components(separatedBy: "\r\n").dropLast()
         }
 
-        /// One after the other.
+        /// Sends the lines one at a time.
         func each(_ lines: [String], _ client: ConnectionID) -> [String] { lines.flatMap { call([$0], client) } }
     }
 
@@ -36,7 +36,7 @@ import Testing
         #expect(scene.each(["KV.ONCE b INCR n"], client).last?.hasPrefix("-") == true)
     }
 
-    /// Every reply by its place, whether the lines come at once or one by one.
+    /// Replies are the same whether the commands are pipelined or sent one at a time.
     @Test(arguments: [
         (
             ["MULTI", "SET a 1", "INCR a", "GET a", "EXEC"],
@@ -44,7 +44,7 @@ import Testing
         ),
         (["MULTI", "EXEC"], ["+OK", "*0"]),
         (["MULTI", "SET a 1", "DISCARD", "GET a"], ["+OK", "+QUEUED", "+OK", "$-1"]),
-        // An error of one command stops nothing and takes nothing back.
+        // A runtime error in one command neither aborts nor rolls back the transaction.
         (
             ["MULTI", "SET a x", "INCR a", "SET b 2", "EXEC", "GET b"],
             [
@@ -52,7 +52,7 @@ import Testing
                 "2",
             ]
         ),
-        // An error before EXEC is one of all.
+        // An error while queueing aborts the whole transaction.
         (
             ["MULTI", "SET a 1", "GET", "SET b 1", "EXEC", "EXISTS a b"],
             [
@@ -69,7 +69,7 @@ import Testing
         ),
         (["EXEC", "DISCARD", "PING"], ["-ERR EXEC without MULTI", "-ERR DISCARD without MULTI", "+PONG"]),
         (["MULTI", "MULTI", "INCR n", "EXEC"], ["+OK", "-ERR MULTI calls can not be nested", "+QUEUED", "*1", ":1"]),
-        // The node answers for itself; a database that is selected within stays selected.
+        // Local commands work in a transaction, and a SELECT stays in effect after it.
         (
             [
                 "MULTI", "PING", "SELECT 3", "ECHO x", "SET a 3", "CLIENT GETNAME", "SELECT 99", "EXEC", "GET a", "SELECT 0",
@@ -88,15 +88,15 @@ import Testing
             ["SET a 1", "MULTI", "MONITOR", "EXEC"],
             ["+OK", "+OK", "+QUEUED", "*1", "-ERR MONITOR isn't allowed for DENY BLOCKING client"]
         ),
-    ]) func repliesKeepTheirPlaces(_ lines: [String], _ replies: [String]) throws {
+    ]) func repliesAreTheSameWithAndWithoutPipelining(_ lines: [String], _ replies: [String]) throws {
         let pipelined = try start()
         #expect(pipelined.call(lines, pipelined.cluster.connect(pipelined.machine)) == replies)
         let single = try start()
         #expect(single.each(lines, single.cluster.connect(single.machine)) == replies)
     }
 
-    /// EXEC that is refused ends what its client watches, also where there is no transaction.
-    @Test func aRefusedExecEndsWatches() throws {
+    /// A rejected EXEC unwatches all keys, even outside a transaction.
+    @Test func aRejectedExecUnwatchesAllKeys() throws {
         let scene = try start()
         let (client, other) = (scene.cluster.connect(scene.machine), scene.cluster.connect(scene.machine))
         for refused in [["EXEC more"], ["SUBSCRIBE news", "EXEC", "UNSUBSCRIBE"]] {
@@ -106,7 +106,7 @@ import Testing
         }
     }
 
-    /// Several in one go, with commands between: nothing waits for a reply, so all of it is in one entry.
+    /// Pipelined transactions and the commands between them don't wait for replies, so they all go into one entry.
     @Test func aPipelineDoesNotStopAtMulti() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
@@ -122,8 +122,8 @@ import Testing
         #expect(scene.machine.node?.machine.appliedIndex.rawValue == before.rawValue + 1)
     }
 
-    /// No other client's command comes between two of a transaction, whichever nodes they are at.
-    @Test func nobodySeesHalfOfATransaction() throws {
+    /// No other client's command runs in the middle of a transaction, whichever node that client uses.
+    @Test func transactionsAreIsolatedAcrossNodes() throws {
         let scene = try start(3)
         let clients = scene.cluster.machines.map { scene.cluster.connect($0) }
         for round in 1...30 {
@@ -141,8 +141,8 @@ import Testing
         }
     }
 
-    /// What is longer than a piece goes through the log in pieces, and other clients' commands between them.
-    @Test func aLargeTransactionIsOne() throws {
+    /// A large transaction goes through the log in fragments, with other clients' commands between them.
+    @Test func aFragmentedTransactionExecutesAsOne() throws {
         let scene = try start(3)
         let client = scene.cluster.connect(scene.machine)
         let other = scene.cluster.connect(scene.machine)
@@ -160,7 +160,7 @@ import Testing
         #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
     }
 
-    @Test func whatWaitsForExecHasLimits() throws {
+    @Test func queuedCommandsHaveANodeWideSizeLimit() throws {
         let scene = try start { $0.limits.queuedBytesMax = 100 }
         let first = scene.cluster.connect(scene.machine)
         let second = scene.cluster.connect(scene.machine)
@@ -174,7 +174,7 @@ import Testing
         #expect(scene.machine.node?.components.transactions.queuedBytes == 0)
     }
 
-    @Test func repliesThatAreNotWantedAreNotWritten() throws {
+    @Test func clientReplyOffAndSkipApplyToTransactions() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
         #expect(
@@ -186,7 +186,7 @@ import Testing
         #expect(scene.call(["EXEC", "PING"], client) == ["*2", ":4", "+PONG", "+PONG"])
     }
 
-    @Test func monitorsSeeATransactionAsItIsCarriedOut() throws {
+    @Test func monitorsSeeATransactionWhenItExecutes() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
         let monitor = scene.cluster.connect(scene.machine)
@@ -196,8 +196,8 @@ import Testing
         #expect(shown == ["\"MULTI\"", "\"SET\" \"a\" \"1\"", "\"PING\"", "\"exec\""])
     }
 
-    /// The lines of CLIENT LIST say who is in a transaction.
-    @Test func clientListTellsOfTransactions() throws {
+    /// CLIENT LIST shows which clients are in a transaction.
+    @Test func clientListShowsQueuedCommandCounts() throws {
         let scene = try start()
         let client = scene.cluster.connect(scene.machine)
         let other = scene.cluster.connect(scene.machine)

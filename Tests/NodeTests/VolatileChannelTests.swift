@@ -4,7 +4,7 @@ import Testing
 
 /// Messages that do not go through the log.
 @Suite struct VolatileChannelTests {
-    @Test func theyReachListenersAtEveryNode() throws {
+    @Test func volatileMessagesReachEveryNodeWithoutALogEntry() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -18,20 +18,20 @@ import Testing
         for (listener, machine) in zip(listeners, machines) {
             cluster.send("SUBSCRIBE cursor:1\r\nSSUBSCRIBE typing\r\n", listener, machine)
         }
-        // By then all nodes know of all listeners.
+        // Wait until all nodes know all subscribers.
         cluster.run(milliseconds: 100)
         for (listener, machine) in zip(listeners, machines) { _ = cluster.take(listener, machine) }
         let before = machines[leader].node?.raft.lastIndex
         cluster.send("PUBLISH cursor:1 a\r\nSPUBLISH typing b\r\nPUBLISH cursor:2 c\r\n", publisher, machines[0])
         cluster.run(milliseconds: 5)
         #expect(cluster.take(publisher, machines[0]) == ":3\r\n:3\r\n:0\r\n")
-        #expect(machines[leader].node?.raft.lastIndex == before, "nothing of it is in the log")
+        #expect(machines[leader].node?.raft.lastIndex == before, "volatile messages add no log entry")
         for (listener, machine) in zip(listeners, machines) {
             #expect(
                 cluster.take(listener, machine) == "*3\r\n$7\r\nmessage\r\n$8\r\ncursor:1\r\n$1\r\na\r\n"
                     + "*3\r\n$8\r\nsmessage\r\n$6\r\ntyping\r\n$1\r\nb\r\n")
         }
-        // Others go through the log, and these do within a transaction.
+        // Inside a transaction, volatile messages go through the log like all others.
         cluster.send("MULTI\r\nPUBLISH cursor:1 d\r\nEXEC\r\n", publisher, machines[0])
         cluster.run(milliseconds: 20)
         #expect(cluster.take(publisher, machines[0]).hasSuffix("*1\r\n:3\r\n"))

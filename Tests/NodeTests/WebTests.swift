@@ -5,7 +5,7 @@ import Testing
 
 @testable import Node
 
-/// What a node tells with HTTP.
+/// The HTTP endpoints of a node.
 @Suite struct WebTests {
     private func start(_ count: UInt32 = 3) throws -> MiniCluster {
         let cluster = try MiniCluster(count) { options in
@@ -34,7 +34,7 @@ import Testing
             #expect(get("/ready", machine, cluster)?.status == .ok)
             #expect(get("/health", machine, cluster)?.body == "alive\n")
         }
-        // The leader has not noticed yet that nobody hears it: it must not say that it is ready.
+        // The leader hasn't noticed the partition yet, but it must not report that it is ready.
         let leader = try #require(cluster.leader)
         cluster.silent = [leader]
         #expect(get("/ready", cluster.machines[leader], cluster) == nil)
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func metricsHaveAFormThatProgramsRead() throws {
+    @Test func metricsAreInPrometheusFormat() throws {
         let cluster = try start()
         let machine = cluster.machines[try #require(cluster.leader)]
         #expect(cluster.ask("SET key value", machine) == "+OK\r\n")
@@ -77,16 +77,16 @@ import Testing
         #expect(text.contains("coracle_peer_linked{peer="))
     }
 
-    /// Every figure that is a number is a metric, or is left out by name.
-    @Test func everyFigureIsThoughtOf() {
+    /// Every numeric INFO field is exported as a metric or explicitly excluded.
+    @Test func metricNamesAndInfoFieldsAreConsistent() {
         let names = Set((FigureSection.all.flatMap(\.figures) + FigureSection.besides).map(\.name))
-        for name in MetricName.allNamed { #expect(names.contains(name), "\(name) is no figure") }
+        for name in MetricName.allNamed { #expect(names.contains(name), "\(name) is not an INFO field") }
         for figure in FigureSection.all.flatMap(\.figures) + FigureSection.besides where figure.kind == .rows {
             #expect(MetricName.columns[figure.name] != nil || MetricName.allNamed.contains(figure.name), "\(figure.name)")
         }
     }
 
-    @Test func everyNodeShowsAll() throws {
+    @Test func everyNodeReportsTheWholeCluster() throws {
         let cluster = try start()
         let leader = try #require(cluster.leader)
         for machine in cluster.machines {
@@ -105,19 +105,19 @@ import Testing
         }
     }
 
-    @Test func thePageTakesNothingFromElsewhere() throws {
+    @Test func theDashboardLoadsNoExternalResources() throws {
         let cluster = try start(1)
         let page = try #require(get("/", cluster.machines[0], cluster))
         #expect(
             page.type.description == "text/html; charset=utf-8" && page.policy.hasPrefix("default-src 'none'; script-src 'nonce-")
         )
         let places = page.body.components(separatedBy: "http").dropFirst().map { $0.prefix { !"\"' <".contains($0) } }
-        #expect(places == ["://www.w3.org/2000/svg"], "the name of SVG, which nobody loads")
+        #expect(places == ["://www.w3.org/2000/svg"], "only the SVG namespace, which is never fetched")
         #expect(!page.body.contains("innerHTML") && !page.body.contains("NONCE"))
         #expect(get("/other", cluster.machines[0], cluster)?.status == .notFound)
     }
 
-    @Test func textStaysText() {
+    @Test func jsonStringsAndMetricLabelsAreEscaped() {
         #expect(DashboardData.quoted("a</script>\"\\\n\u{e9}") == #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
         #expect(Metrics.Writer.escaped("a\"b\\c\nd", quotes: true) == #"a\"b\\c\nd"#)
     }

@@ -8,7 +8,8 @@ import Storage
 
 @testable import Node
 
-/// The lowest components of one node of three, without a `Node`, peers or a disk. A test builds the component that it is about on top of them.
+/// The lowest-level components of one node of three, without a `Node`, peers or a disk. A test builds the component under test on
+/// top of them.
 final class Bench: PeerTransportDelegate {
     let context: NodeContext
     let disk: Disk
@@ -18,7 +19,7 @@ final class Bench: PeerTransportDelegate {
     let proposer: Proposer
     let clients: ClientTable
     let recovered: RecoveredNode
-    /// What the transport has reported.
+    /// Events reported by the transport.
     var frames: [PeerFrameType] = []
     var endedLinks: [NodeID] = []
 

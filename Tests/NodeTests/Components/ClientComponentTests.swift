@@ -42,7 +42,7 @@ import Testing
 }
 
 @Suite struct ReplyGateTests {
-    @Test func repliesAndTheirClosesWaitForTheRelease() throws {
+    @Test func heldRepliesAndClosesWaitUntilTheGateIsReleased() throws {
         let bench = try Bench()
         let gate = ReplyGate(bench.context, bench.clients)
         let (quitting, killed) = (bench.connect(1), bench.connect(2))

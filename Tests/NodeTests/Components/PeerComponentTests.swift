@@ -62,7 +62,7 @@ import Testing
         rejoin = RejoinGuard(bench.context, bench.disk, bench.transport, bench.replica, recovered: bench.recovered.raftState)
     }
 
-    /// A hello of node 1, which remembers an incarnation of this node.
+    /// A hello from node 1, which remembers the given incarnation of this node.
     private func hello(remembering incarnation: UInt64) -> PeerHello {
         var memory = bench.disk.log.memory(of: bench.context.id)
         memory.run = Incarnation(incarnation)

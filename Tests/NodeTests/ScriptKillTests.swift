@@ -4,8 +4,9 @@ import Testing
 
 @testable import Node
 
-/// A script that every node carries out waits for the cluster's word after each stretch, and SCRIPT KILL ends it everywhere at one place.
-@Suite struct EndedScriptTests {
+/// A replicated script waits for the leader's decision after each instruction quota, so SCRIPT KILL stops it at the same
+/// instruction on every node.
+@Suite struct ScriptKillTests {
     private let cluster: MiniCluster
     private let leader: Int
 
@@ -31,7 +32,7 @@ import Testing
         return ""
     }
 
-    /// Has a script begin on all nodes.
+    /// Sends a script and waits until it is running on all nodes.
     private func begin(_ script: String, _ client: ConnectionID, _ place: Int, sourceLocation: SourceLocation = #_sourceLocation)
     {
         cluster.send(script + "\r\n", client, cluster.machines[place])
@@ -47,35 +48,35 @@ import Testing
         cluster.run(milliseconds: 100)
     }
 
-    private func demandOneState(sourceLocation: SourceLocation = #_sourceLocation) {
+    private func expectEqualReplicas(sourceLocation: SourceLocation = #_sourceLocation) {
         let machines = cluster.machines.compactMap { $0.node?.machine }
         #expect(machines.count == 3 && machines.allSatisfy { $0.appliedIndex == machines[0].appliedIndex })
         let digests = machines.map { $0.digest() }
         #expect(digests.allSatisfy { $0 == digests[0] }, sourceLocation: sourceLocation)
     }
 
-    /// It would write in the end.
+    /// A long script that writes only at its end.
     private static let late = "EVAL \"for i = 1, 1e7 do end redis.call('set', 'late', 1)\" 0\r\nINCR n"
 
-    @Test func whatHasWrittenNothingIsEndedEverywhere() throws {
+    @Test func aScriptThatHasNotWrittenIsKilledOnEveryNode() throws {
         let (client, other) = (cluster.connect(cluster.machines[follower]), cluster.connect(cluster.machines[leader]))
-        begin(EndedScriptTests.late, client, follower)
+        begin(ScriptKillTests.late, client, follower)
         #expect(ask("FUNCTION KILL", other, leader).hasPrefix("-BUSY "))
         #expect(ask("SCRIPT KILL", other, leader) == "+OK\r\n")
         finish()
         let reply = cluster.take(client, cluster.machines[follower])
         #expect(reply.hasPrefix("-ERR Script killed by user with SCRIPT KILL") && reply.hasSuffix("\r\n:1\r\n"), "\(reply)")
         #expect(ask("EXISTS late", other, leader) == ":0\r\n")
-        demandOneState()
-        // A node that reads its log again, in the same run or at its start, ends it there, too.
+        expectEqualReplicas()
+        // Log replay, by DEBUG RELOAD or at start-up, stops the script at the same point.
         #expect(ask("DEBUG RELOAD NOSAVE", other, leader) == "+OK\r\n")
         cluster.crash(follower)
         try cluster.start(cluster.machines[follower])
         cluster.run(milliseconds: 600)
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func functionsAreEndedByTheirOwnCommand() throws {
+    @Test func functionsAreKilledOnlyByFunctionKill() throws {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[follower]))
         let library = "#!lua name=l\\nredis.register_function('f', function() while true do end end)"
         #expect(ask("FUNCTION LOAD \"\(library)\"", client, leader) == "$1\r\nl\r\n")
@@ -84,10 +85,10 @@ import Testing
         #expect(ask("FUNCTION KILL", other, follower) == "+OK\r\n")
         finish()
         #expect(cluster.take(client, cluster.machines[leader]).hasPrefix("-ERR Script killed by user with FUNCTION KILL"))
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func publishingAndCountingAreNoWrites() {
+    @Test func publishAndPfcountLeaveAScriptKillable() {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[leader]))
         begin(
             "EVAL \"for i = 1, 2 do redis.call('publish', 'c', i) redis.call('pfcount', 'h') end for i = 1, 1e7 do end\" 0",
@@ -95,14 +96,14 @@ import Testing
         cluster.settle(rounds: 5)
         #expect(ask("SCRIPT KILL", other, leader) == "+OK\r\n")
         finish()
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func readsThatWaitAreRefusedAndOperatorsAreNot() {
+    @Test func readsGetBusyButAdministrativeCommandsAreServed() {
         let machine = cluster.machines[leader]
         let (client, reader, other) = (cluster.connect(machine), cluster.connect(machine), cluster.connect(machine))
         #expect(ask("CONFIG SET busy-reply-threshold 5", other, leader) == "+OK\r\n")
-        begin(EndedScriptTests.late, client, leader)
+        begin(ScriptKillTests.late, client, leader)
         #expect(ask("GET k", reader, leader).hasPrefix("-BUSY "))
         for command in ["KV.STATUS", "KV.MEMBER LIST", "KV.SNAPSHOT LIST", "INFO"] {
             #expect(["*", "$"].contains(ask(command, other, leader).prefix(1)), "\(command)")
@@ -111,10 +112,10 @@ import Testing
         #expect(ask("SCRIPT KILL", reader, leader) == "+OK\r\n")
     }
 
-    @Test func withoutALeaderNobodyWaitsForAnOrder() throws {
+    @Test func withoutALeaderClientsWaitingOnAScriptTimeOut() throws {
         let machine = cluster.machines[follower]
         let clients = (0..<5).map { _ in cluster.connect(machine) }
-        begin(EndedScriptTests.late, clients[0], follower)
+        begin(ScriptKillTests.late, clients[0], follower)
         cluster.send("GET granted\r\n", clients[1], machine)
         cluster.settle(rounds: 10)
         for place in 0..<3 where place != follower { cluster.crash(place) }
@@ -125,7 +126,7 @@ import Testing
         cluster.send("SCRIPT KILL\r\n", clients[3], machine)
         cluster.run(milliseconds: 5_500)
         for reader in clients[1...2] { #expect(cluster.take(reader, machine).hasPrefix("-CLUSTERDOWN ")) }
-        // Whether these two will be carried out is not known.
+        // The outcome of the script and of SCRIPT KILL is unknown, so their connections are closed.
         #expect(node.clientsClosedForUnknown == 2 && node.nextDeadline > cluster.now.instant)
         for command in ["GET k", "SET k v", "SCRIPT KILL"] {
             #expect(ask(command, clients[4], follower).hasPrefix("-CLUSTERDOWN "))
@@ -135,10 +136,10 @@ import Testing
         cluster.run(milliseconds: 1_500)
         finish()
         #expect(ask("EXISTS late", clients[4], follower) == ":0\r\n")
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    @Test func whatHasWrittenGoesOn() throws {
+    @Test func aScriptThatHasWrittenIsUnkillable() throws {
         let (client, other) = (cluster.connect(cluster.machines[leader]), cluster.connect(cluster.machines[leader]))
         #expect(ask("KV.SET-PARAMETER script-max-instructions 200000", client, leader) == "+OK\r\n")
         begin("EVAL \"redis.call('set', 'k', 1) while true do end\" 0", client, leader)
@@ -146,11 +147,12 @@ import Testing
         finish()
         #expect(cluster.take(client, cluster.machines[leader]).contains("after 200000 instructions, which is the limit"))
         #expect(ask("GET k", other, leader) == "$1\r\n1\r\n" && ask("SCRIPT KILL", other, leader).hasPrefix("-NOTBUSY "))
-        demandOneState()
+        expectEqualReplicas()
     }
 
-    /// What goes on its way behind a script fills the window, and the word that lets the script go on comes through all the same.
-    @Test func commandsBehindAScriptHoldNobodyUp() throws {
+    /// Commands pipelined after a script fill the proposal window. The internal command that resumes the script must still get
+    /// through.
+    @Test func aFullProposalWindowDoesNotStallAScript() throws {
         let cluster = try MiniCluster(3) { options in
             options.scriptSlice = 1_000
             options.scriptQuota = 20_000
@@ -170,8 +172,8 @@ import Testing
         #expect(reply == ":1\r\n" + String(repeating: "+OK\r\n", count: 40))
     }
 
-    /// The words about a script come from whoever leads, and a node that begins anew finds some of them in its log.
-    @Test func leadersMayEndInTheMiddle() throws {
+    /// Each leader proposes the decisions for a running script, and a restarted node finds the earlier ones in its log.
+    @Test func aScriptCompletesAcrossAFailover() throws {
         let client = cluster.connect(cluster.machines[follower])
         begin("INCR n\r\nEVAL \"for i = 1, 300000 do end return redis.call('incr', 'n')\" 0\r\nINCR n", client, follower)
         cluster.settle(rounds: 60)
@@ -182,6 +184,6 @@ import Testing
         cluster.run(milliseconds: 600)
         finish()
         #expect(cluster.take(client, cluster.machines[follower]) == ":1\r\n:2\r\n:3\r\n")
-        demandOneState()
+        expectEqualReplicas()
     }
 }

@@ -5,8 +5,8 @@ import Testing
 
 @testable import Node
 
-/// What is not carried out, and nothing that comes with it.
-@Suite struct RefusedRequestTests {
+/// HTTP requests on the client port are rejected, together with any commands that they contain.
+@Suite struct HTTPRequestFilterTests {
     private func start() throws -> (MiniCluster, MiniCluster.Machine, ConnectionID) {
         let cluster = try MiniCluster(1)
         try #require(cluster.elect() == 0)
@@ -21,7 +21,7 @@ import Testing
 
     // MARK: web pages
 
-    /// What browsers send, in one piece as they do: nothing of it is executed.
+    /// A browser sends the whole request in one write. None of it is executed.
     @Test(
         .long,
         arguments: [
@@ -36,7 +36,7 @@ import Testing
         #expect(machine.closed == [client.rawValue])
         #expect(call("GET n\r\n", cluster.connect(machine), cluster) == ["$-1"])
         #expect(machine.lines.filter { $0.contains("sends HTTP") }.count == 1)
-        // The next ones are counted, and logged a minute later at the earliest.
+        // Further requests are counted, and logged at most once a minute.
         for _ in 0..<3 { _ = call(request, cluster.connect(machine), cluster) }
         #expect(machine.lines.filter { $0.contains("sends HTTP") }.count == 1)
         cluster.run(milliseconds: 60_000)
@@ -44,7 +44,7 @@ import Testing
         #expect(machine.lines.filter { $0.contains("sends HTTP") }.last?.contains("(5 such connections") == true)
     }
 
-    @Test func aRequestInPiecesEndsAtItsFirstTellingLine() throws {
+    @Test func aFragmentedRequestIsClosedAtItsHostHeader() throws {
         let (cluster, machine, client) = try start()
         #expect(call("GET / HTTP/1.1\r\n", client, cluster) == ["-ERR wrong number of arguments for 'get' command"])
         #expect(call("Host: localhost\r\nSET n 1\r\n", client, cluster) == [])
@@ -52,8 +52,8 @@ import Testing
         #expect(call("GET n\r\n", cluster.connect(machine), cluster) == ["$-1"])
     }
 
-    /// Values may hold whatever they like, also behind an inline command.
-    @Test func aStoredRequestIsAValue() throws {
+    /// A value may contain any bytes, even after an inline command.
+    @Test func anHTTPRequestCanBeStoredAsAValue() throws {
         let (cluster, machine, client) = try start()
         let value = "POST / HTTP/1.1\r\nHost: a\r\n"
         let set = "*3\r\n$3\r\nSET\r\n$1\r\nn\r\n$\(value.utf8.count)\r\n\(value)\r\n"

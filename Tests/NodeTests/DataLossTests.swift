@@ -7,11 +7,11 @@ import Testing
 
 @testable import Node
 
-/// Nodes that come back with less than they had, and what the others make of them.
-@Suite struct StandingTests {
+/// Nodes that restart with lost data, and how their peers detect it.
+@Suite struct DataLossTests {
     enum Loss: CaseIterable { case emptied, olderRun, olderMoment, tail }
 
-    /// A cluster whose follower `forgetful` alone has acknowledged the last write beside the leader; `other` is cut off.
+    /// A cluster in which only the leader and the follower `forgetful` have the last write; `other` is partitioned.
     private func cluster(_ loss: Loss) throws -> (MiniCluster, leader: Int, forgetful: Int, other: Int) {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
@@ -38,7 +38,7 @@ import Testing
         return (cluster, leader, forgetful, other)
     }
 
-    @Test(.long, arguments: Loss.allCases) func whoForgotAnAcknowledgedWriteElectsNobodyWhoLacksIt(loss: Loss) throws {
+    @Test(.long, arguments: Loss.allCases) func aNodeThatLostAnAcknowledgedWriteDoesNotVote(loss: Loss) throws {
         let (cluster, leader, forgetful, other) = try cluster(loss)
         let machine = cluster.machines[forgetful]
         cluster.run(milliseconds: 10)
@@ -53,12 +53,12 @@ import Testing
         let answers = cluster.take(client, machine)
         #expect(answers.hasPrefix("-LOADING this node lost data") && answers.hasSuffix("+PONG\r\n") && !answers.contains("OK"))
 
-        // The one member that has the write goes down, and the one that never had it comes back.
+        // The only node that has the write crashes, and the node that never had it reconnects.
         cluster.crash(leader)
         cluster.silent.remove(other)
         cluster.run(milliseconds: 5_000)
-        #expect(cluster.leader == nil, "two that lack a write can't go on without it")
-        // Not even after another start: that it forgot something is on its disk.
+        #expect(cluster.leader == nil, "two nodes that lack the write can't elect a leader")
+        // A restart doesn't change that, because the data loss is recorded on disk.
         cluster.crash(forgetful)
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
@@ -77,8 +77,9 @@ import Testing
         #expect(Set(cluster.machines.compactMap { $0.node?.machine.digest().high }).count == 1)
     }
 
-    /// The third node knows of a run that the older copy does not: nobody leads before the one with the write is back.
-    @Test func anOlderCopyElectsNobodyWhereItsLastRunIsKnown() throws {
+    /// The third node knows a later incarnation than the restored copy does. No leader is elected until the node with the write
+    /// is back.
+    @Test func aStaleCopyDoesNotVoteIfAPeerKnowsALaterIncarnation() throws {
         let (cluster, leader, forgetful, other) = try cluster(.olderRun)
         cluster.run(milliseconds: 1_500)
         cluster.crash(leader)
@@ -95,8 +96,9 @@ import Testing
         #expect(cluster.take(reader, cluster.machines[forgetful]) == "$1\r\n2\r\n")
     }
 
-    /// Nobody who is there can know of the loss; whoever has the write keeps it and says so, and the two go on.
-    @Test(arguments: [Loss.olderMoment, .tail]) func whoHasALostWriteEndsWithWordsAndTheOthersGoOn(loss: Loss) throws {
+    /// No running node can detect the loss. The node that has the write keeps its data, logs an error and exits; the others
+    /// continue.
+    @Test(arguments: [Loss.olderMoment, .tail]) func aNodeWithAWriteThatTheQuorumLostExitsWithAnError(loss: Loss) throws {
         let (cluster, leader, forgetful, other) = try cluster(loss)
         cluster.run(milliseconds: 1_500)
         cluster.crash(leader)
@@ -117,8 +119,8 @@ import Testing
         #expect(cluster.take(writer, cluster.machines[other]) == ":2\r\n")
     }
 
-    /// Old logs, deleted to make room: what came after the state file is missing.
-    @Test(arguments: [1, 2]) func aNodeWithoutItsLogIsNotWhole(count: Int) throws {
+    /// An operator deleted the log segments to free disk space, so the entries after the state file are missing.
+    @Test(arguments: [1, 2]) func aMissingLogCountsAsDataLoss(count: Int) throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -150,8 +152,8 @@ import Testing
         #expect(cluster.take(reader, machine).hasPrefix(count == 2 ? "-LOADING" : ":4"))
     }
 
-    /// The state file path, too: the log of the others doesn't reach back to the beginning.
-    @Test func anEmptiedNodeGetsItsStateBackWhileTheOthersWork() throws {
+    /// The peers have compacted their logs, so the resync uses a state file.
+    @Test func anEmptiedNodeResyncsUnderLoad() throws {
         let cluster = try MiniCluster(3) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 15
@@ -176,7 +178,7 @@ import Testing
         cluster.run(milliseconds: 500)
         let node = try #require(cluster.machines[emptied].node)
         #expect(!node.raft.isReturning && node.incarnation > before && node.stateFilesInstalled == 1)
-        // It counts again: with one of the others gone, writes go on.
+        // It counts towards the quorum again: writes continue when another node crashes.
         cluster.crash((leader + 2) % 3)
         write(901...910)
         cluster.run(milliseconds: 100)
@@ -186,8 +188,8 @@ import Testing
         #expect(cluster.take(reader, cluster.machines[emptied]) == ":910\r\n")
     }
 
-    /// With an emptied directory, or a copy: whoever has the id first keeps it as long as it lives.
-    @Test func aSecondProcessWithTheIdOfALivingNodeIsRefused() throws {
+    /// The second process may have an empty or a copied directory. The first process keeps the id while it is alive.
+    @Test func aSecondProcessWithTheIDOfALiveNodeIsRefused() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let (machine, third) = (cluster.machines[0], cluster.machines[2])
@@ -209,8 +211,10 @@ import Testing
         #expect(third.exit == nil)
     }
 
-    /// Else that run would never be asked again whether it has what it promised.
-    @Test(arguments: [PeerFrameType.refusal, .presence]) func aRunThatRefusesTheHelloIsNotRemembered(type: PeerFrameType) throws {
+    /// Otherwise that incarnation would never be checked for data loss again.
+    @Test(arguments: [PeerFrameType.refusal, .presence]) func anIncarnationThatRefusesTheHelloIsNotRemembered(type: PeerFrameType)
+        throws
+    {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         let (machine, third) = (cluster.machines[0], cluster.machines[2])
@@ -229,15 +233,15 @@ import Testing
         #expect(machine.node?.components.transport.peers.last?.memory.run == (type == .refusal ? run : next))
     }
 
-    @Test func nodesWhoseFilesWereAllDamagedBeginNoEmptyCluster() throws {
+    @Test func nodesWithOnlyDamagedFilesDoNotStartAnEmptyCluster() throws {
         let cluster = try MiniCluster(3) { $0.damagedFiles = "damaged" }
         #expect(cluster.elect() == -1)
         cluster.run(milliseconds: 100)
         #expect(cluster.ask("GET key", cluster.machines[0]).hasPrefix("-LOADING"))
     }
 
-    /// The clock was set back between the two runs: a number is not used twice all the same.
-    @Test func aRunWithAnOldNumberEndsAndTheNextHasANewOne() throws {
+    /// The clock was set back between two starts. An incarnation number must still never be reused.
+    @Test func aNodeWithAStaleIncarnationExitsAndRestartsWithANewOne() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -259,7 +263,7 @@ import Testing
         #expect(node.incarnation > before && !node.raft.isReturning)
     }
 
-    @Test func nodesThatCarryOutOtherCommandsRefuseEachOther() throws {
+    @Test func nodesWithDifferentCommandSemanticsRefuseEachOther() throws {
         let cluster = try MiniCluster(3)
         try #require(cluster.elect() >= 0)
         cluster.run(milliseconds: 100)
@@ -273,7 +277,7 @@ import Testing
         }
     }
 
-    /// A network that is gone without a word, as after a pulled cable: nothing arrives, and no connection ends.
+    /// A silent network failure, like a pulled cable: nothing arrives, and no connection is closed.
     @Test func aSilentLinkIsClosedOnBothSidesAndOpenedAgain() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Node
 
-/// One link between two nodes is broken, and both reach the third.
-@Suite struct ReachTests {
-    @Test func whoReachesAllLeadsAndEverybodysClientsAreServed() throws {
+/// Partial partitions: the link between two nodes is broken, and both can reach the third.
+@Suite struct ConnectivityTests {
+    @Test func leadershipMovesToTheFullyConnectedNode() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         let (cut, middle) = ((leader + 1) % 3, (leader + 2) % 3)
@@ -16,7 +16,7 @@ import Testing
         cluster.run(milliseconds: 4_000)
         #expect(cluster.leader == middle)
         #expect(cluster.take(client, cluster.machines[cut]) == ":1\r\n")
-        // It stays there, also when the link is back.
+        // Leadership stays there, even after the link is restored.
         let term = cluster.machines[middle].node?.raft.term
         cluster.run(milliseconds: 6_000)
         cluster.severed = []
@@ -24,8 +24,8 @@ import Testing
         #expect(cluster.leader == middle && cluster.machines[middle].node?.raft.term == term)
     }
 
-    /// A node that is gone is reached by nobody, which is not noticed by all at the same moment.
-    @Test func aLeaderStaysWhereOthersReachNoMore() throws {
+    /// No node can reach a crashed node, but they notice the crash at different times.
+    @Test func leadershipStaysWhenNoNodeIsBetterConnected() throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         let term = cluster.machines[leader].node?.raft.term

@@ -6,10 +6,10 @@ import Testing
 @testable import Node
 @testable import Storage
 
-/// What a node keeps, and for how long: the log behind its state files, files that somebody reads, a fetch that is interrupted. Each case was once
-/// a mutation that no other test noticed.
-@Suite struct StateFileKeepingTests {
-    /// State files are written when SAVE asks, and otherwise for every `logBytes` of log.
+/// Retention of the log, of files that are being read, and of interrupted fetches. Each case covers a mutant that no other test
+/// detected.
+@Suite struct StateFileRetentionTests {
+    /// State files are written on SAVE, and after every `logBytes` of log.
     private func cluster(
         _ nodes: UInt32, tail: Int = 0, logBytes: Int = 1 << 30, _ configure: @escaping (inout NodeOptions) -> Void = { _ in }
     ) throws -> MiniCluster {
@@ -31,7 +31,7 @@ import Testing
             cluster.settle()
             if number % 40 == 0 { cluster.run(milliseconds: 1) }
         }
-        // A file that is due is written, too: until clients have been quiet for a while, it goes on slowly.
+        // Lets a due state file finish. Writing is throttled until clients have been idle for a while.
         cluster.run(milliseconds: 80)
     }
 
@@ -44,14 +44,14 @@ import Testing
 
     private func isRead(_ action: DiskOperation.Action) -> Bool { if case .read = action { true } else { false } }
 
-    /// Whether one of these files is read. Others are read back when they are written.
+    /// Whether the action reads one of these files. Other files are read back for verification when they are written.
     private func isRead(_ action: DiskOperation.Action, of names: [FileName]) -> Bool {
         if case .read(let name, _, _) = action { names.contains(name) } else { false }
     }
 
     // MARK: the log
 
-    @Test func theLogIsTrimmedThroughTheOlderOfTwoFilesAndNotBefore() throws {
+    @Test func theLogIsCompactedUpToTheOlderOfTwoStateFiles() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -62,7 +62,7 @@ import Testing
         write(10, machine, cluster)
         #expect(
             node.components.store.files.count == 1 && node.raft.baseIndex == .zero,
-            "with one file the log reaches back to its beginning")
+            "with one state file the whole log is kept")
         try save(machine, cluster)
         #expect(node.components.store.files.count == 2 && node.raft.baseIndex == first.index)
         let second = try #require(node.components.store.newest)
@@ -71,7 +71,7 @@ import Testing
         #expect(node.components.store.files.count == 2 && node.raft.baseIndex == second.index)
     }
 
-    @Test func asMuchOfTheLogIsKeptAsNodesNeedThatAreALittleBehind() throws {
+    @Test func aLogTailIsKeptForSlightlyLaggingFollowers() throws {
         let tail = 1 << 15
         let cluster = try cluster(1, tail: tail)
         try #require(cluster.elect() == 0)
@@ -88,7 +88,7 @@ import Testing
         #expect(kept >= tail && kept < 2 * tail, "\(kept) bytes")
     }
 
-    /// A node that is away for so long that it needs a state file, up to the point at which it has got a piece of one and the reads for more hang.
+    /// A cluster in which a lagging follower has fetched the first chunks of a state file, and the leader's further reads hang.
     private func fetching(
         logBytes: Int = 1 << 30, _ configure: @escaping (inout NodeOptions) -> Void = { _ in }
     ) throws -> (cluster: MiniCluster, leader: MiniCluster.Machine, away: MiniCluster.Machine) {
@@ -114,7 +114,7 @@ import Testing
         return (cluster, leader, cluster.machines[away])
     }
 
-    @Test func theLogBehindAFileThatIsFetchedIsKeptForAWhile() throws {
+    @Test func theLogAfterAFileBeingFetchedIsKeptUntilATimeout() throws {
         let (cluster, leader, _) = try fetching { $0.stateFiles.piecesMax = 2 }
         let node = try #require(leader.node)
         let served = try #require(node.components.sender.recentlySentIndex)
@@ -124,15 +124,15 @@ import Testing
             try save(leader, cluster)
         }
         #expect(node.components.sender.recentlySentIndex == served && node.components.store.files[0].index > served)
-        #expect(node.raft.baseIndex == served, "what follows the file is kept")
-        // Nobody has asked for more for so long that nobody will.
+        #expect(node.raft.baseIndex == served, "the entries after the file are kept")
+        // The fetch has been idle long enough to count as abandoned.
         cluster.run(milliseconds: 600)
         write(1, leader, cluster)
         try save(leader, cluster)
         #expect(node.raft.baseIndex > served)
     }
 
-    @Test func aNodeThatFetchesDoesNotKeepTheLogForGood() throws {
+    @Test func aStalledFetchDoesNotBlockCompactionForever() throws {
         let (cluster, leader, _) = try fetching(logBytes: 1 << 16) {
             $0.stateFiles.piecesMax = 2
             $0.stateFiles.retryDelay = .milliseconds(1_000_000)
@@ -147,14 +147,14 @@ import Testing
         #expect(node.raft.baseIndex > served && node.components.sender.recentlySentIndex == served)
         #expect(
             kept > 3 * node.components.store.logBytesMax,
-            "\(kept) bytes were kept for it, \(node.components.store.logBytesMax) are usual")
+            "\(kept) bytes were kept for the fetch; the usual limit is \(node.components.store.logBytesMax)")
     }
 
     private func now(_ cluster: MiniCluster) -> Instant { cluster.now.instant }
 
     // MARK: files that are read
 
-    @Test func aFileIsNotRemovedWhileAPieceOfItIsRead() throws {
+    @Test func aFileIsNotRemovedWhileAChunkIsBeingRead() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
         let node = try #require(leader.node)
         let name = try #require(node.components.sender.chunks.first).file
@@ -167,7 +167,7 @@ import Testing
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 10)
         #expect(leader.disk.files[name] == nil && node.components.store.toDiscard.isEmpty)
-        // It is told that the file is gone, and begins with another one at once.
+        // The follower learns that the file is gone, and at once fetches a newer one.
         cluster.run(milliseconds: 300)
         #expect(away.lines.contains { $0.contains("no longer has it") })
         #expect(away.lines.count { $0.contains("fetching a state file") } == 2 && away.node?.stateFilesInstalled == 1)
@@ -190,7 +190,7 @@ import Testing
             try save(machine, cluster)
         }
         #expect(node.components.store.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
-        #expect(node.raft.baseIndex == .zero, "it needs the log behind its file")
+        #expect(node.raft.baseIndex == .zero, "the reload needs the log after its file")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
         #expect(cluster.take(client, machine) == "+OK\r\n" && machine.disk.files[first.name] == nil)
@@ -236,7 +236,7 @@ import Testing
 
     // MARK: fetching
 
-    @Test func aFetchGoesOnWhereTheLinkBroke() throws {
+    @Test func aFetchResumesAfterTheLinkBreaks() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.piecesMax = 2 }
         let received = try #require(away.node?.components.store.fetching?.received)
         let file = try #require(leader.node?.components.sender.chunks.first).file
@@ -247,11 +247,12 @@ import Testing
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 2_000)
         #expect(away.node?.stateFilesInstalled == 1)
-        #expect(leader.reads.filter { $0.name == file }.map(\.offset).min() == received, "what came is not asked for again")
+        #expect(
+            leader.reads.filter { $0.name == file }.map(\.offset).min() == received, "received chunks are not requested again")
         #expect(away.lines.count { $0.contains("fetching a state file") } == 1)
     }
 
-    @Test func aFetchThatFailedIsTriedAgainAfterADelay() throws {
+    @Test func aFailedFetchIsRetriedAfterADelay() throws {
         let cluster = try cluster(3) { $0.stateFiles.retryDelay = .milliseconds(1_000) }
         let index = cluster.elect()
         try #require(index >= 0)
@@ -266,7 +267,7 @@ import Testing
         try cluster.start(away)
         cluster.run(milliseconds: 3_900)
         let attempts = away.lines.count { $0.contains("fetching a state file") }
-        #expect(attempts >= 3 && attempts <= 4, "one attempt a second, not \(attempts) in four")
+        #expect(attempts >= 3 && attempts <= 4, "expected one attempt per second, got \(attempts) in four seconds")
         #expect(away.lines.contains { $0.contains("can't use the state file") && $0.contains("the disk is full") })
         #expect(away.node?.stateFilesInstalled == 0 && away.exit == nil)
         away.roomForGrowing = .max
@@ -274,7 +275,7 @@ import Testing
         #expect(away.node?.stateFilesInstalled == 1)
     }
 
-    @Test func aFileThatCouldNotBeWrittenIsTriedAgainAfterADelay() throws {
+    @Test func aFailedWriteIsRetriedAfterADelay() throws {
         let cluster = try cluster(1, logBytes: 1 << 14) { $0.stateFiles.retryDelay = .milliseconds(1_000) }
         try #require(cluster.elect() == 0)
         let machine = cluster.machines[0]
@@ -290,7 +291,7 @@ import Testing
 
     // MARK: a full disk
 
-    @Test func aManifestWithoutRoomCostsTheManifestAlone() throws {
+    @Test func aFullDiskDuringTheManifestFailsOnlyTheManifest() throws {
         let cluster = try cluster(3)
         try #require(cluster.elect() >= 0)
         let machine = cluster.machines[0]

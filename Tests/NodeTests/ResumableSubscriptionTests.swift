@@ -3,10 +3,10 @@ import LongTests
 import Node
 import Testing
 
-/// Subscribers that come back, on three nodes.
-@Suite struct ReturningSubscriberTests {
+/// Resumable subscriptions on three nodes.
+@Suite struct ResumableSubscriptionTests {
     private let cluster: MiniCluster
-    /// Nodes in the order: the leader, and the other two.
+    /// Node indexes: the leader first, then the followers.
     private let order: [Int]
 
     init() throws {
@@ -18,7 +18,7 @@ import Testing
 
     private func machine(_ place: Int) -> MiniCluster.Machine { cluster.machines[order[place]] }
 
-    /// A client at a node, and what it was answered.
+    /// Connects a client to a node and sends its commands.
     private func client(_ commands: String..., at place: Int) -> (id: ConnectionID, place: Int) {
         let id = cluster.connect(machine(place))
         for command in commands { cluster.send(command + "\r\n", id, machine(place)) }
@@ -31,7 +31,7 @@ import Testing
         cluster.run(milliseconds: 20)
     }
 
-    /// The numbers published that a client has received since the last call, in order.
+    /// The published numbers that a client has received since the last call, in order.
     private func numbers(_ client: (id: ConnectionID, place: Int)) -> [Int] {
         cluster.take(client.id, machine(client.place)).split(separator: "<").dropFirst()
             .compactMap { Int($0.prefix { $0 != ">" }) }
@@ -42,8 +42,8 @@ import Testing
         cluster.run(milliseconds: 10)
     }
 
-    /// The node is killed, and 70 ms later the client is at the next one: nothing is known of the old connection but that the link broke.
-    @Test(arguments: [0, 1]) func afterItsNodeWasKilled(_ killed: Int) throws {
+    /// The node crashes, and 70 ms later the client connects to another. The cluster knows only that the old node's link broke.
+    @Test(arguments: [0, 1]) func aSubscriberResumesAfterItsNodeCrashes(_ killed: Int) throws {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: killed)
         publish(1...5, publisher)
@@ -56,16 +56,16 @@ import Testing
         cluster.run(milliseconds: 2000)
         publish(9...10, publisher)
         #expect(numbers(second) == [6, 7, 8, 9, 10])
-        // The node comes back, and its old run is over: nothing comes twice for that.
+        // The node restarts. The end of its old incarnation causes no duplicate messages.
         try cluster.start(machine(killed))
         cluster.run(milliseconds: 1500)
         publish(11...11, publisher)
         #expect(numbers(second) == [11])
-        #expect(cluster.take(publisher.id, machine(2)).hasSuffix(":1\r\n"), "the dead node's subscriber is none")
+        #expect(cluster.take(publisher.id, machine(2)).hasSuffix(":1\r\n"), "the crashed node's subscriber is not counted")
     }
 
-    /// Nobody is left who knows when the node was heard of last, and it was behind: what it had said itself counts.
-    @Test func afterAllNodesWereKilled() throws {
+    /// No node remembers when the lagging node was last heard from, so the position that it last reported is used.
+    @Test func aSubscriberResumesAfterAllNodesCrash() throws {
         let publisher = client(at: 0)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 1)
         publish(1...2, publisher)
@@ -87,8 +87,8 @@ import Testing
         #expect(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)) == [3, 4, 5, 6, 7])
     }
 
-    /// A connection that breaks before its SUBSCRIBE is carried out takes nothing from the next one.
-    @Test func afterAConnectionThatWasNeverAnswered() {
+    /// A connection that breaks before its SUBSCRIBE executes doesn't consume the position of the next connection.
+    @Test func anUnansweredSubscribeKeepsTheResumePosition() {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)
         publish(1...2, publisher)
@@ -104,7 +104,7 @@ import Testing
         #expect(numbers(client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)) == [3, 4, 5])
     }
 
-    @Test func afterItsConnectionBroke() throws {
+    @Test func aSubscriberResumesAfterItsConnectionBreaks() throws {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", "PSUBSCRIBE ne*", at: 0)
         publish(1...2, publisher)
@@ -112,7 +112,7 @@ import Testing
         cluster.run(milliseconds: 100)
         close(first)
         publish(3...5, publisher)
-        // What another name, or none, subscribes to begins now.
+        // Clients with another name, or with none, get only new messages.
         let strangers = [client("CLIENT SETNAME other", "SUBSCRIBE news", at: 1), client("SUBSCRIBE news", at: 1)]
         let second = client("HELLO 3 SETNAME reader", "SUBSCRIBE news", at: 1)
         let text = cluster.take(second.id, machine(1))
@@ -121,13 +121,13 @@ import Testing
         cluster.run(milliseconds: 10)
         #expect(numbers(second) == [3, 4, 5])
         for stranger in strangers { #expect(numbers(stranger).isEmpty) }
-        // It is taken up once.
+        // A position is resumed only once.
         let third = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
         #expect(numbers(third).isEmpty)
     }
 
-    /// The client is quicker than its old node: what was published in between is sent when the node has noticed.
-    @Test func beforeItsOldNodeHasNoticed() throws {
+    /// The client reconnects before its old node notices the disconnect. Missed messages are sent once that node notices.
+    @Test func aSubscriberResumesWhenItsOldConnectionClosesLate() throws {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 0)
         cluster.run(milliseconds: 100)
@@ -140,7 +140,7 @@ import Testing
         #expect(numbers(second) == [3])
     }
 
-    @Test func whoSharesANameIsNobodysSuccessor() throws {
+    @Test func clientsThatShareANameDoNotResume() throws {
         let publisher = client(at: 2)
         let workers = [0, 1].map { client("CLIENT SETNAME worker", "SUBSCRIBE news", at: $0) }
         cluster.run(milliseconds: 200)
@@ -151,8 +151,8 @@ import Testing
         #expect(numbers(workers[1]) == [1, 2, 3])
     }
 
-    /// What is given up is not missed.
-    @Test(arguments: ["UNSUBSCRIBE", "RESET"]) func whoUnsubscribedBeginsAnew(_ end: String) throws {
+    /// Unsubscribing discards the resume position.
+    @Test(arguments: ["UNSUBSCRIBE", "RESET"]) func aClientThatUnsubscribedDoesNotResume(_ end: String) throws {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", end, at: 0)
         close(first)
@@ -161,7 +161,7 @@ import Testing
     }
 
     /// Each connection reads one message and closes at once. The message published between two connections is resumed.
-    @Test(arguments: [false, true]) func nothingIsRepeatedAfterAnOrderlyClose(quits: Bool) {
+    @Test(arguments: [false, true]) func nothingIsRepeatedAfterAGracefulClose(quits: Bool) {
         let publisher = client(at: 2)
         for round in 0..<4 {
             let reader = client("CLIENT SETNAME web", "SUBSCRIBE news", at: round % 2)
@@ -177,7 +177,7 @@ import Testing
         }
     }
 
-    @Test func aMessageInFlightAtAnOrderlyCloseIsResumed() {
+    @Test func aMessageInFlightAtAGracefulCloseIsResumed() {
         let publisher = client(at: 2)
         let first = client("CLIENT SETNAME web", "SUBSCRIBE news", at: 0)
         publish(1...2, publisher)
@@ -221,7 +221,7 @@ import Testing
         cluster.silent = [order[place]]
         cluster.run(milliseconds: 4000)
         publish(1...2, publisher)
-        #expect(subscribers.map(isClosed) == [false, false, false], "an election is no reason to disconnect")
+        #expect(subscribers.map(isClosed) == [false, false, false], "an election alone doesn't disconnect subscribers")
         cluster.run(milliseconds: 3000)
         #expect(subscribers.map(isClosed) == [true, true, true] && others.map(isClosed) == [false, false])
         let second = client("CLIENT SETNAME reader", "SUBSCRIBE news", at: 2)
@@ -230,7 +230,7 @@ import Testing
         #expect(numbers(second) == [1, 2])
     }
 
-    @Test func gapsAreTold() throws {
+    @Test func gapsInTheHistoryAreReported() throws {
         let publisher = client("CONFIG SET pubsub-history-messages 3", at: 2)
         let first = client("CLIENT SETNAME reader", "SUBSCRIBE news", "SUBSCRIBE quiet", at: 0)
         cluster.run(milliseconds: 100)
@@ -245,7 +245,7 @@ import Testing
         #expect(text.components(separatedBy: "gap").count == 2 && text.hasSuffix("quiet\r\n$3\r\n<7>\r\n"))
     }
 
-    @Test func offsetsSayWhereToGoOn() throws {
+    @Test func aSubscriberResumesFromAnExplicitOffset() throws {
         let publisher = client(at: 2)
         publish(1...5, publisher)
         let reader = client("KV.SUBSCRIBE news FROM 4", at: 1)
@@ -264,9 +264,9 @@ import Testing
                 + "-ERR value is not an integer or out of range\r\n-ERR syntax error\r\n")
     }
 
-    /// A state file takes the place of entries that the node never applied: its listeners get what was published in them, and keyspace events, too, though
-    /// their node counted as absent and nobody else listens to them.
-    @Test(.long) func aNodeThatWasBehindSendsWhatItMissed() throws {
+    /// A state file replaces entries that the node never applied. Its subscribers still get the messages and keyspace events of
+    /// those entries, although their node was marked absent and there are no other subscribers.
+    @Test(.long) func missedMessagesAreDeliveredAfterAStateFileInstall() throws {
         let cluster = try MiniCluster(3) { options in
             options.log.segmentBytes = 1 << 16
             options.stateFiles.logBytesMin = 1 << 16

@@ -4,8 +4,8 @@ import Testing
 
 @testable import Node
 
-/// What a node has its driver say while a script can't pause, and what the others make of it.
-@Suite struct PulseTests {
+/// Busy keepalives: a node's driver sends them while a script can't be suspended. Tests when they start and how peers react.
+@Suite struct BusyKeepaliveTests {
     private let cluster: MiniCluster
     private let leader: Int
 
@@ -16,7 +16,7 @@ import Testing
         cluster.run(milliseconds: 600)
     }
 
-    /// What each node asks for when the leader gets a command.
+    /// The busy keepalive that each node requests when the leader receives a command.
     private func pulses(of command: String) -> [Int: Pulse] {
         var asked: [Int: Pulse] = [:]
         for (index, machine) in cluster.machines.enumerated() { machine.node?.beginPulses = { asked[index] = $0 } }
@@ -24,7 +24,7 @@ import Testing
         return asked
     }
 
-    /// Their nodes take no turn for two seconds.
+    /// Pauses the given nodes for two seconds, while their busy keepalives are sent.
     private func standStill(_ pulses: [Int: Pulse]) {
         cluster.paused = Set(pulses.keys)
         for _ in 0..<80 {
@@ -35,7 +35,7 @@ import Testing
 
     private var leaders: [Int] { cluster.machines.indices.filter { cluster.machines[$0].node?.raft.role == .leader } }
 
-    @Test func onlyScriptsAskForThem() {
+    @Test func onlyScriptsRequestBusyKeepalives() {
         #expect(pulses(of: "SET a 1").isEmpty)
         let known = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"
         let library = ##"FUNCTION LOAD "#!lua name=a\nredis.register_function('f', function() end)""##
@@ -46,8 +46,8 @@ import Testing
         #expect(pulses(of: "SET a 1").isEmpty)
     }
 
-    /// Only a long frame holds up heartbeats. Pieces of short ones kept followers with a node that led no more.
-    @Test(arguments: [1, 2_000]) func piecesOfALongFrameAreSignsOfLife(bytes: Int) throws {
+    /// Only a long frame delays heartbeats. Regression: fragments of short frames kept followers attached to a former leader.
+    @Test(arguments: [1, 2_000]) func onlyPartsOfALongFrameCountAsKeepalives(bytes: Int) throws {
         let links = try #require(pulses(of: "EVAL 'return 1' 0")[leader]).links
         let frame = ByteBuffer()
         let start = PeerFrame.begin(.presence, group: .first, colour: .none, in: frame)
@@ -61,7 +61,7 @@ import Testing
         #expect((leaders == [leader]) == (bytes > 1))
     }
 
-    @Test(arguments: [true, false]) func nobodyIsElectedWhileTheyCome(fromLeader: Bool) throws {
+    @Test(arguments: [true, false]) func busyKeepalivesPreventElections(fromLeader: Bool) throws {
         let term = cluster.machines[leader].node?.raft.term
         let asked = pulses(of: "EVAL 'return 1' 0").filter { ($0.key == leader) == fromLeader }
         try #require(!asked.isEmpty)
@@ -71,7 +71,7 @@ import Testing
         #expect(leaders == [leader] && cluster.machines.allSatisfy { $0.node?.raft.term == term })
     }
 
-    @Test func theyConfirmNoReadAndCommitNothing() {
+    @Test func busyKeepalivesNeitherConfirmReadsNorCommitWrites() {
         let (asked, machine) = (pulses(of: "EVAL 'return 1' 0").filter { $0.key != leader }, cluster.machines[leader])
         let (reader, writer) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send("GET a\r\n", reader, machine)
@@ -80,7 +80,7 @@ import Testing
         #expect(leaders == [leader] && cluster.take(reader, machine).isEmpty && cluster.take(writer, machine).isEmpty)
     }
 
-    @Test(arguments: 1...2) func aBusyFollowerIsNeitherWaitedForNorHandedTheLeadership(_ distance: Int) {
+    @Test(arguments: 1...2) func aBusyFollowerIsSkippedForReadsAndLeadershipTransfer(_ distance: Int) {
         let (busy, other) = ((leader + distance) % 3, (leader + 3 - distance) % 3)
         standStill(pulses(of: "EVAL 'return 1' 0").filter { $0.key == busy })
         #expect(cluster.ask("GET a", cluster.machines[leader], milliseconds: 1) == "$-1\r\n")
@@ -88,7 +88,7 @@ import Testing
         #expect(leaders == [other])
     }
 
-    @Test func aNodeThatNoLongerLeadsDelaysNoElection() throws {
+    @Test func busyKeepalivesOfAFormerLeaderDoNotDelayAnElection() throws {
         let asked = pulses(of: "EVAL 'return 1' 0")
         let (own, followers) = (try #require(asked[leader]), try #require(asked[(leader + 1) % 3]))
         standStill([leader: Pulse(frame: followers.frame, links: own.links)])

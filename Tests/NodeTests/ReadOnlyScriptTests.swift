@@ -4,8 +4,8 @@ import Testing
 
 @testable import Node
 
-/// Scripts that only read run on one node, and their replies keep their place whichever way they go in the end.
-@Suite struct ReadingScriptTests {
+/// Read-only scripts run on one node. Replies stay in order whether a script runs locally or through the log.
+@Suite struct ReadOnlyScriptTests {
     private let cluster: MiniCluster
     private let leader: MiniCluster.Machine
     private let follower: MiniCluster.Machine
@@ -28,7 +28,7 @@ import Testing
         cluster.ask(commands.joined(separator: "\r\n"), follower, milliseconds: 100)
     }
 
-    @Test func knownScriptsAddNoEntry() throws {
+    @Test func cachedScriptsAddNoLogEntry() throws {
         let source = "\"#!lua flags=no-writes\\nreturn 2\""
         let hash = try #require(ask("SCRIPT LOAD \(source)").split(separator: "\r\n").last)
         _ = ask(load("return 3", flags: "'no-writes'"))
@@ -40,7 +40,7 @@ import Testing
         #expect(ask("EVAL_RO \"return return\" 0", "EXISTS k").hasSuffix("near 'return'\r\n:0\r\n"))
     }
 
-    @Test func theySeeWhatTheirNodeKnows() {
+    @Test func readOnlyScriptsCanCallLocalCommands() {
         let script =
             "\"return {redis.call('memory', 'usage', 'k') > 0, redis.call('info', 'coracle'):match('raft_role:(%a+)')}\" 0"
         #expect(ask("SET k v", "EVAL_RO \(script)", "DEL k") == "+OK\r\n*2\r\n:1\r\n$8\r\nfollower\r\n:1\r\n")
@@ -55,7 +55,7 @@ import Testing
         }
     }
 
-    @Test func aNodeThatIsBehindDecidesAgain() {
+    @Test func aLaggingNodeReclassifiesAScriptAfterCatchingUp() {
         _ = ask(load("return 0", flags: "'no-writes'"), "EVAL_RO \"return 1\" 0")
         let client = cluster.connect(follower)
         cluster.paused = [place]
@@ -68,7 +68,7 @@ import Testing
         #expect(leader.node?.machine.scriptFigures.scripts == 1)
     }
 
-    @Test func refusalsStayBehindTheirConnectionsScript() {
+    @Test func errorRepliesStayInOrderAfterARunningScript() {
         let client = cluster.connect(follower)
         cluster.send("EVAL_RO \"while true do end\" 0\r\nEXISTS a\r\n", client, follower)
         cluster.run(milliseconds: 3)
@@ -82,7 +82,7 @@ import Testing
         #expect(cluster.take(client, follower).split(separator: "\r\n").map { $0.prefix(8) } == ["-ERR Scr", ":0", "-CLUSTER"])
     }
 
-    @Test func flagsSayWhatIsTakenWhileDisksAreShort() throws {
+    @Test func scriptFlagsDecideWhatIsAcceptedWhenDisksAreFull() throws {
         let node = try #require(leader.node)
         for (command, reply) in [
             ("EVAL \"return 1\" 0", "-DISKFULL"), ("EVAL \"#!lua flags=allow-oom\\nreturn redis.call('del', 'k')\" 0", ":0"),

@@ -4,8 +4,8 @@ import Testing
 
 @testable import Node
 
-/// Clients that look for a server as Sentinel's or Redis Cluster's do.
-@Suite struct ServingNodesTests {
+/// Node discovery by Sentinel and Redis Cluster clients.
+@Suite struct NodeDiscoveryTests {
     private func start() throws -> MiniCluster {
         let cluster = try MiniCluster(3) { options in
             options.server.clientAddress = "127.0.0.1"
@@ -17,7 +17,7 @@ import Testing
         return cluster
     }
 
-    /// The port of a node as the client of another one is told it. (All clients of these tests reach their node at 7000.)
+    /// The port that `asked` advertises for `machine`. All clients in these tests connect to their own node on port 7000.
     private func port(_ machine: MiniCluster.Machine, from asked: MiniCluster.Machine) -> String {
         machine === asked ? "7000" : "700\(machine.id)"
     }
@@ -25,7 +25,7 @@ import Testing
     private let question = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster"
     private func address(_ port: String) -> String { "*2\r\n$9\r\n127.0.0.1\r\n$4\r\n\(port)\r\n" }
 
-    @Test func allNodesNameTheLeader() throws {
+    @Test func allNodesReportTheLeaderAsMaster() throws {
         let cluster = try start()
         let leader = cluster.machines[try #require(cluster.leader)]
         for machine in cluster.machines {
@@ -51,8 +51,8 @@ import Testing
         }
     }
 
-    /// As long as the others have no new leader, the node that is asked names itself: it lives.
-    @Test func nobodyIsSentToADeadNode() throws {
+    /// Until a new leader is elected, each node reports itself, because it is known to be alive.
+    @Test func aCrashedNodeIsNeverReportedAsMaster() throws {
         let cluster = try start()
         let dead = try #require(cluster.leader)
         let machines = cluster.machines.filter { $0 !== cluster.machines[dead] }
@@ -74,10 +74,10 @@ import Testing
             "mymaster 127.0.0.1 \(port(cluster.machines[dead], from: machines[0])) 127.0.0.1 \(port(leader, from: machines[0]))"
         let heard = cluster.take(listener, machines[0])
         #expect(heard.hasPrefix("*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n"))
-        #expect(heard.components(separatedBy: text).count == 3, "once by its name, once by the pattern")
+        #expect(heard.components(separatedBy: text).count == 3, "once for the channel, once for the pattern")
     }
 
-    @Test func aNodeThatRefusesCommandsNamesNobody() throws {
+    @Test func aNodeWithoutAQuorumReportsNoMaster() throws {
         let cluster = try start()
         let alone = cluster.machines[0]
         cluster.silent = [0]
@@ -89,7 +89,7 @@ import Testing
         #expect(cluster.ask("CLUSTER INFO", alone).contains("cluster_state:fail\r\n"))
     }
 
-    @Test func theClusterHasTheNamesThatItIsGiven() throws {
+    @Test func sentinelMasterNamesAreConfigurable() throws {
         let cluster = try start()
         let machine = cluster.machines[1]
         #expect(
@@ -103,8 +103,9 @@ import Testing
         #expect(cluster.ask("CONFIG SET sentinel-master-names \"\"", machine).hasPrefix("-ERR sentinel-master-names has 1 to 16"))
     }
 
-    /// StackExchange.Redis and Redis Insight ask every server all of this on one connection, and would use it as a Sentinel or a Cluster alone.
-    @Test func whoAskedWhatTheServerIsHearsNothingElse() throws {
+    /// StackExchange.Redis and Redis Insight send all these probes on one connection. If a probe succeeded, they would treat the
+    /// node only as a Sentinel or only as a Cluster node.
+    @Test func theReportedServerModeIsConsistentPerConnection() throws {
         let cluster = try start()
         let machine = cluster.machines[0]
         let client = cluster.connect(machine)
@@ -118,7 +119,7 @@ import Testing
         for command in ["CLUSTER NODES", "CLUSTER INFO"] {
             #expect(call(command, client).hasPrefix("-ERR This instance has cluster support disabled"))
         }
-        #expect(call("CLUSTER SLOTS", client).hasPrefix("*1\r\n"), "clients of Cluster ask for it on any connection")
+        #expect(call("CLUSTER SLOTS", client).hasPrefix("*1\r\n"), "Cluster clients send CLUSTER SLOTS on any connection")
         #expect(call("SELECT 1", client) == "+OK\r\n")
         #expect(call("CLUSTER SLOTS", client).hasPrefix("-ERR This instance has cluster support disabled"))
         #expect(!call("INFO everything", client).contains("# Sentinel"))

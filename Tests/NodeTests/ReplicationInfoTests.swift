@@ -4,8 +4,8 @@ import Testing
 
 @testable import Node
 
-/// What nodes say of themselves: client libraries choose by it where they write, and connect to what is named.
-@Suite struct ReplicationWordsTests {
+/// ROLE and INFO replication. Client libraries use them to choose a node for writes, and connect to the listed addresses.
+@Suite struct ReplicationInfoTests {
     private func start(listen: @escaping (NodeID) -> String = { _ in "127.0.0.1" }) throws -> MiniCluster {
         let cluster = try MiniCluster(3) { options in
             options.server.clientAddress = listen(options.id)
@@ -24,7 +24,7 @@ import Testing
         return cluster.take(client, machine)
     }
 
-    @Test func everyNodeTakesWritesAndSaysSo() throws {
+    @Test func everyNodeAcceptsWritesAndReportsRoleMaster() throws {
         let cluster = try start()
         for machine in cluster.machines {
             #expect(call("SET a 1", machine, cluster) == "+OK\r\n")
@@ -35,10 +35,10 @@ import Testing
             #expect(call("CLIENT INFO", machine, cluster).contains(" flags=N "))
         }
         let leads = cluster.machines.map { call("INFO coracle", $0, cluster).contains("\r\nraft_role:leader\r\n") }
-        #expect(leads.filter { $0 }.count == 1, "who leads is told in a field of its own")
+        #expect(leads.filter { $0 }.count == 1, "raft_role identifies the leader")
     }
 
-    @Test func theOthersAreNamedWithWhereTheyTakeClients() throws {
+    @Test func peersAreListedWithTheirClientAddresses() throws {
         let cluster = try start()
         for machine in cluster.machines {
             let others = [1, 2, 3].filter { $0 != Int(machine.id.rawValue) }
@@ -49,10 +49,10 @@ import Testing
                 #expect(info.contains("\r\nslave\(index):ip=127.0.0.1,port=700\(other),state=online"))
             }
         }
-        // The leader knows how far the others are.
+        // The leader knows the offsets of its followers.
         let leader = cluster.machines[try #require(cluster.leader)]
         #expect(call("INFO replication", leader, cluster).components(separatedBy: ",offset=").count == 3)
-        // Who is gone is not named.
+        // A crashed node is not listed.
         let gone = try #require(cluster.machines.firstIndex { $0 !== leader })
         cluster.crash(gone)
         cluster.run(milliseconds: 10)
@@ -60,13 +60,13 @@ import Testing
         #expect(!call("ROLE", leader, cluster).contains("700\(gone + 1)"))
     }
 
-    @Test func whatIsNotKnownIsNotNamed() throws {
+    @Test func aPeerWithAnUnknownAddressIsNotListed() throws {
         let cluster = try start { $0 == NodeID(3) ? "" : "127.0.0.1" }
         let info = call("INFO replication", cluster.machines[0], cluster)
         #expect(info.contains("connected_slaves:1\r\nslave0:ip=127.0.0.1,port=7002,"))
     }
 
-    /// Listening host, the host that nodes use, the host that the client used, and what it is told.
+    /// Each case: the listen host, the peer host, the host that the client connected to, and the expected advertised host.
     @Test(
         arguments: [
             ("10.0.0.2", "10.0.0.2", "10.0.0.1", "10.0.0.2"), ("node-2", "10.0.0.2", "10.0.0.1", "node-2"),
@@ -75,12 +75,12 @@ import Testing
             ("127.0.0.1", "127.0.0.1", "127.0.0.1", "127.0.0.1"), ("127.0.0.1", "127.0.0.1", "192.168.0.7", nil),
             ("localhost", "10.0.0.2", "10.0.0.1", nil), ("127.0.0.1", "10.0.0.2", "127.0.0.1", nil),
         ] as [(String, String, String, String?)])
-    func anAddressIsNamedWhereTheClientReachesIt(_ listen: String, _ peer: String, _ own: String, _ expected: String?) {
+    func onlyAnAddressReachableByTheClientIsAdvertised(_ listen: String, _ peer: String, _ own: String, _ expected: String?) {
         let address = ClientAddress(host: listen, port: 7001)
         #expect(address.reachable(peerHost: peer, ownHost: own) == expected.map { ClientAddress(host: $0, port: 7001) })
     }
 
-    @Test func addressesAreReadAsTheyAreWritten() {
+    @Test func addressesRoundTripAndInvalidOnesAreRejected() {
         for text in ["127.0.0.1:7001", "[::1]:7001", "node-2.internal:1"] { #expect(ClientAddress(text: text)?.text == text) }
         for text in ["", "a", ":1", "a:0", "a:70000", "a b:1", "a,port=1:1", String(repeating: "a", count: 300) + ":1"] {
             #expect(ClientAddress(text: text) == nil, "\(text)")
