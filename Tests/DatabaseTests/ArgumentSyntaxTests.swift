@@ -3,13 +3,13 @@ import Database
 import Testing
 
 @Suite struct ArgumentSyntaxTests {
-    @Test func everyCommandHasItsSyntax() {
+    @Test func everyCommandDeclaresItsSyntax() {
         for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) {
             let arguments = command.syntax
-            // QUIT looks at nothing that follows it.
+            // QUIT ignores its arguments.
             let hasNone = command.arity > 0 || command.isContainer || command.fullName == "quit"
             #expect(hasNone || !arguments.isEmpty, "\(command.fullName) has no syntax")
-            // As many words as the arity asks for, at least.
+            // The syntax must agree with the arity.
             let least = arguments.reduce(command.words) { $0 + words($1) }
             if !command.isContainer {
                 #expect(least <= abs(command.arity) || command.arity < 0, "\(command.fullName): \(least) words")
@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    /// The least number of words that an argument takes.
+    /// The minimum number of tokens that an argument takes.
     private func words(_ argument: ArgumentSyntax) -> Int {
         if argument.isOptional { return 0 }
         let keyword = argument.token != nil && argument.kind != .pureToken ? 1 : 0
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    @Test func textsAreWrittenAsDocumentationHasThem() {
+    @Test func syntaxIsFormattedAsInRedisDocumentation() {
         func text(_ name: String) -> String {
             Array(name.utf8).withView { ArgumentSyntax.text(CommandTable.standard.find($0)?.syntax ?? []) }
         }

@@ -5,7 +5,7 @@ import Testing
 @testable import Commands
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct BitmapCommandTests {
     private static let wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value"
     private static let badOffset = "-ERR bit offset is not an integer or out of range"
@@ -25,7 +25,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -60,7 +60,7 @@ import Testing
             ])
     }
 
-    @Test func rangesAreCounted() {
+    @Test func bitcountCountsRanges() {
         let machine = TestMachine()
         machine.run("set s foobar")
         expect(
@@ -75,7 +75,7 @@ import Testing
             ])
     }
 
-    @Test func theFirstBitIsFound() {
+    @Test func bitposFindsTheFirstMatchingBit() {
         let machine = TestMachine()
         machine.run(bytes: [Array("set".utf8), Array("a".utf8), [0xFF, 0xF0, 0x00]])
         machine.run(bytes: [Array("set".utf8), Array("z".utf8), [0, 0, 0]])
@@ -93,7 +93,7 @@ import Testing
             ])
     }
 
-    @Test func bitmapsAreCombined() {
+    @Test func bitopCombinesBitmaps() {
         expect(
             TestMachine(),
             [
@@ -106,7 +106,7 @@ import Testing
             ])
     }
 
-    @Test func fieldsAreReadAndWritten() {
+    @Test func bitfieldReadsAndWritesFields() {
         let machine = TestMachine()
         expect(
             machine,
@@ -134,8 +134,8 @@ import Testing
         #expect(machine.run("bitfield b overflow fail incrby u2 102 1") == "*1\r\n_\r\n")
     }
 
-    /// A write that changes nothing is no change: WATCH does not see it.
-    @Test func whatStaysTheSameIsNoChange() {
+    /// A write that leaves the value unchanged is invisible to WATCH.
+    @Test func noOpWriteIsNotCountedAsAChange() {
         let machine = TestMachine()
         machine.run("setbit b 100 1")
         let changes = machine.machine.changes
@@ -147,11 +147,11 @@ import Testing
         #expect(machine.machine.changes == changes + 1)
     }
 
-    // MARK: against a model of bits one by one
+    // MARK: comparison with a bit-by-bit model
 
     private func bits(_ bytes: [UInt8]) -> [Bool] { bytes.flatMap { byte in (0..<8).map { byte >> (7 - $0) & 1 == 1 } } }
 
-    @Test func countsAndPlacesAgreeWithBitsOneByOne() {
+    @Test func bitcountAndBitposMatchTheModel() {
         var random = RandomGenerator(seed: 3)
         for _ in 0..<400 {
             let kind = random.index(below: 4)
@@ -172,7 +172,7 @@ import Testing
         }
     }
 
-    @Test func fieldsAgreeWithBitsOneByOne() {
+    @Test func bitfieldMatchesTheModel() {
         var random = RandomGenerator(seed: 4)
         var bytes = (0..<40).map { _ in UInt8(random.index(below: 256)) }
         for _ in 0..<3000 {
@@ -191,7 +191,7 @@ import Testing
         }
     }
 
-    @Test func combinationsAgreeWithBytesOneByOne() {
+    @Test func bitopMatchesTheModel() {
         var random = RandomGenerator(seed: 5)
         for round in 0..<60 {
             let size = round < 50 ? 100 : 40_000

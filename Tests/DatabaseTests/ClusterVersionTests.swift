@@ -5,7 +5,7 @@ import Testing
 
 @testable import Database
 
-/// What a later version of the cluster brings.
+/// Behaviour that depends on the cluster version.
 @Suite struct ClusterVersionTests {
     private func definition(
         _ name: String, version: UInt8, arity: Int = 1, subcommands: [CommandDefinition] = []
@@ -17,7 +17,7 @@ import Testing
             body: subcommands.isEmpty ? body : nil)
     }
 
-    @Test func aCommandIsThereFromItsVersionOn() {
+    @Test func commandIsAvailableFromItsVersion() {
         let all = CommandTable(families: [
             [
                 definition("old", version: 1), definition("new", version: 2),
@@ -45,13 +45,13 @@ import Testing
         #expect(answer("both one", at: 1) == "")
         #expect(answer("both two", at: 1).hasPrefix("-ERR unknown subcommand"))
         #expect(answer("none", at: 1).hasPrefix("-ERR unknown command"))
-        // A cluster goes from one version to the next.
+        // The cluster upgrades to the next version.
         let raised = all.at(.first).at(.second)
         for words in [["new"], ["both", "two"]] {
             let arguments = Arguments()
             arguments.replace(with: words.map { Array($0.utf8) })
             guard case .command = raised.resolve(arguments) else {
-                Issue.record("\(words) is there from version 2 on")
+                Issue.record("\(words) must be available from version 2")
                 continue
             }
         }
@@ -65,14 +65,14 @@ import Testing
         #expect(machine.clusterVersion.rawValue == 9 && machine.digest() != before)
         machine.raiseVersion(to: 4)
         machine.raiseVersion(to: 1000)
-        #expect(machine.clusterVersion.rawValue == 9, "it never goes back")
+        #expect(machine.clusterVersion.rawValue == 9, "the version never decreases")
         let loaded = try StateLoaderTests.load(try StateLoaderTests.encoded(machine)).get()
         #expect(loaded.clusterVersion.rawValue == 9 && loaded.digest() == machine.digest())
     }
 
-    /// A release refuses another one that understands a version in another way: what is new belongs to the next version
+    /// Releases that disagree on a version's semantics refuse to connect, so new behaviour needs a new version
     /// (docs/contributing.md).
-    @Test func whatAVersionMeansNeverChanges() {
+    @Test func semanticsOfReleasedVersionsNeverChange() {
         #expect(CommandTable.standard.semantics(at: .first) == 8_169_089_066_842_342_856)
         #expect(CommandTable.standard.semantics(at: .second) == 13_187_619_697_572_718_487)
         #expect(CommandTable.standard.semantics(at: .third) == 5_007_589_814_547_709_262)

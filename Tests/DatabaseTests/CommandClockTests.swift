@@ -29,11 +29,11 @@ import Testing
         #expect(machine.machine.time == machine.now, "expiry doesn't follow TIME")
     }
 
-    @Test func entriesBeforeVersion4KeepTheirOneTime() {
+    @Test func timeIsConstantWithinAnEntryBeforeVersion4() {
         #expect(apply([Self.script, ["TIME"], Self.script], first: 1, to: TestMachine(version: .third)) == [0, 0, 0])
     }
 
-    @Test func aScriptKeepsOneTime() {
+    @Test func timeIsConstantWithinAScript() {
         let twice = ["EVAL", "return {redis.call('time'), redis.call('time')}", "0"]
         #expect(apply([twice, twice], first: 1, to: TestMachine()) == [0, 0, 1, 1])
     }

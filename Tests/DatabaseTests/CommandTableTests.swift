@@ -9,7 +9,7 @@ import Testing
 
     private func lines(_ reply: String) -> String { reply.split(separator: "\r\n").joined(separator: "|") }
 
-    @Test func everyNameIsFoundInAnyCase() {
+    @Test func commandLookupIsCaseInsensitive() {
         for command in CommandTable.standard.commands {
             #expect(find(command.name) === command)
             #expect(find(command.name.uppercased()) === command)
@@ -29,15 +29,15 @@ import Testing
         #expect(all.map(\.index) == Array(0..<CommandTable.standard.indexCount))
     }
 
-    /// The letters that differ from capitals by one bit only are told from signs that do too.
-    @Test func foldingTouchesLettersAlone() {
+    /// Upper and lower case differ in one bit, and so do some pairs of non-letters. Those must stay distinct.
+    @Test func caseFoldingAffectsOnlyLetters() {
         #expect(find("CLIENT") != nil && find("kv.status") != nil)
         #expect(find("KV\u{0E}STATUS") == nil)
         #expect(find("G\u{25}T") == nil)
     }
 
     @Test func writesHaveABodyAndLocalCommandsHaveNone() {
-        // One may wait for data, the other keeps its script for EVALSHA.
+        // XREAD may block, and EVAL_RO caches its script for EVALSHA.
         let readInTheLog: Set<String> = ["xread", "eval_ro"]
         for command in CommandTable.standard.commands.flatMap({ [$0] + $0.subcommands }) {
             if command.flags.contains(.readonly) && !readInTheLog.contains(command.fullName) {
@@ -67,7 +67,7 @@ import Testing
         }
     }
 
-    @Test func keysAreFound() {
+    @Test func commandGetkeysFindsKeys() {
         let machine = TestMachine()
         expect(
             machine,
@@ -107,7 +107,7 @@ import Testing
         #expect(machine.run("COMMAND COUNT") == ":\(CommandTable.standard.commands.count)\r\n")
     }
 
-    @Test func listsNameSubcommandsToo() {
+    @Test func commandListIncludesSubcommands() {
         let machine = TestMachine()
         let all = CommandTable.standard.commands.flatMap { command in
             [command] + (command.definition.hidesSubcommands ? [] : command.subcommands)
@@ -129,7 +129,7 @@ import Testing
             ])
     }
 
-    @Test func docsSayWhatToUseInstead() {
+    @Test func docsNameTheReplacementOfDeprecatedCommands() {
         let machine = TestMachine()
         #expect(
             lines(machine.run("COMMAND DOCS substr")).contains(
@@ -143,7 +143,7 @@ import Testing
         }
     }
 
-    @Test func keySpecificationsOfEveryKind() {
+    @Test func everyKindOfKeySpecificationFindsItsKeys() {
         let numbered = KeySpecification.counted(1, [.readOnly])
         let words = KeySpecification([.readOnly], begin: .keyword("STREAMS", from: 1), find: .range(last: -1, step: 1, limit: 2))
         let definition = CommandDefinition(
@@ -187,7 +187,7 @@ import Testing
         #expect(!matches("GE[S-T]*", "getset"))
     }
 
-    /// With naive backtracking this takes longer than anybody lives.
+    /// Naive backtracking would take exponential time here.
     @Test func manyStarsTakeNoExponentialTime() {
         let pattern = String(repeating: "a*", count: 40) + "b"
         #expect(!matches(pattern, String(repeating: "a", count: 5000)))

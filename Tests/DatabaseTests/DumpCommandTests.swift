@@ -18,7 +18,7 @@ import Testing
         return reply
     }
 
-    /// A payload of type and value, with a footer that fits.
+    /// Builds a DUMP payload from a type and value, with a valid footer.
     private func payload(_ body: [UInt8], version: UInt16 = 10) -> [UInt8] {
         let buffer = ByteBuffer()
         buffer.append(body)
@@ -28,7 +28,7 @@ import Testing
 
     private static let bad = "-ERR Bad data format\r\n"
 
-    /// Commands that make a key `k` of every type and form.
+    /// Commands that create a key `k` in every type and encoding.
     private static let makers: [(commands: [String], encoding: String)] = [
         (["SET k 12345"], "int"), (["SET k -1"], "int"), (["SET k 99999999999"], "int"), (["SET k text"], "embstr"),
         (["SET k " + String(repeating: "long", count: 40)], "raw"), (["SET k \"\""], "embstr"),
@@ -54,7 +54,7 @@ import Testing
         (["XADD k 1-1 f v", "XDEL k 1-1"], "stream"),
     ]
 
-    @Test func everyFormComesBackAsItWas() {
+    @Test func everyEncodingRoundTrips() {
         for (commands, encoding) in DumpCommandTests.makers {
             let machine = TestMachine()
             for command in commands { machine.run(command) }
@@ -65,7 +65,7 @@ import Testing
             #expect(machine.run("DEBUG DIGEST-VALUE copy") == digest, "\(name)")
             #expect(machine.run("OBJECT ENCODING copy") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
             #expect(dump(machine, "copy") == payload, "\(name)")
-            // A cluster with other hashes holds the same value.
+            // A cluster with a different hash seed restores the same value.
             let other = TestMachine(seed: 99)
             #expect(restore(other, "k", payload) == "+OK\r\n", "\(name)")
             #expect(other.run("OBJECT ENCODING k") == "$\(encoding.utf8.count)\r\n\(encoding)\r\n", "\(name)")
@@ -73,8 +73,8 @@ import Testing
         }
     }
 
-    /// What redis-server 7.0.15 returned from DUMP.
-    @Test func payloadsOfRedisAreRead() {
+    /// DUMP output of redis-server 7.0.15.
+    @Test func redisPayloadsAreRestored() {
         let rows: [(key: String, payload: String, command: String, reply: String)] = [
             ("i", "00c1d4fe0a00c6c48623febede2e", "GET i", "$4|-300"),
             ("s", "000568656c6c6f0a006372df766534200a", "GET s", "$5|hello"),
@@ -104,12 +104,12 @@ import Testing
             let payload = stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
             #expect(restore(machine, key, payload) == "+OK\r\n", "\(key)")
             expect(machine, [(command, reply)])
-            // What is too short to be compressed is written as Redis writes it.
+            // Values that are too short to compress are dumped byte for byte as in Redis.
             if !["lzf", "x"].contains(key) { #expect(dump(machine, key) == payload, "\(key)") }
         }
     }
 
-    @Test func optionsAreThoseOfRedis() {
+    @Test func restoreOptionsMatchRedis() {
         let machine = TestMachine()
         machine.run("SET k v")
         let payload = dump(machine, "k")
@@ -120,7 +120,7 @@ import Testing
         #expect(restore(machine, "k", payload, ["1700000100000", "ABSTTL", "REPLACE"]) == "+OK\r\n")
         #expect(machine.run("PTTL k") == ":100000\r\n")
         #expect(restore(machine, "k", payload, ["1", "ABSTTL", "REPLACE"]) == "+OK\r\n")
-        #expect(machine.run("EXISTS k") == ":0\r\n", "what has expired already is not there, nor what it replaced")
+        #expect(machine.run("EXISTS k") == ":0\r\n", "an expired value is not restored, and the replaced key is deleted")
         #expect(restore(machine, "k", payload, ["0", "IDLETIME", "1000"]) == "+OK\r\n")
         #expect(machine.run("OBJECT IDLETIME k") == ":1000\r\n")
         #expect(restore(machine, "k", payload, ["0", "FREQ", "255", "REPLACE"]) == "+OK\r\n")
@@ -143,8 +143,8 @@ import Testing
         #expect(machine.run("DUMP none") == "_\r\n")
     }
 
-    /// As Redis 7.4 writes them: older servers refuse the version, and no deadline is lost silently.
-    @Test func deadlinesOfFieldsComeAlong() {
+    /// Uses the format of Redis 7.4. Older servers reject the version, so no TTL is lost silently.
+    @Test func fieldTTLsRoundTrip() {
         let machine = TestMachine()
         machine.run("HSET h a 1 b 2 c 3")
         machine.run("HPEXPIREAT h 1700000100000 FIELDS 1 b")
@@ -163,26 +163,26 @@ import Testing
                 ("copy i j", ":1"), ("rename j k", "+OK"), ("hpexpiretime k FIELDS 1 c", "*1|:1700000100255"),
             ])
         #expect(dump(machine, "i") == bytes)
-        // The packed form: the soonest deadline, then field, value and deadline in turn.
+        // The listpack encoding: the earliest expiry time, then field, value and expiry time for each field.
         let packed: [UInt8] =
             [25, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 29, 29, 0, 0, 0, 6, 0, 0x81, 0x62, 2, 2, 1]
             + [0xF4, 0xA0, 0xEE, 0xE6, 0xCF, 0x8B, 1, 0, 0, 9, 0x81, 0x61, 2, 1, 1, 0, 1, 0xFF]
         #expect(restore(machine, "p", payload(packed, version: 12)) == "+OK\r\n")
         expect(machine, [("hpexpiretime p FIELDS 2 b a", "*2|:1700000100000|:-1"), ("hget p a", "$1|1"), ("hlen p", ":2")])
-        // What is due goes as it would have gone here; a hash of nothing else is gone at once.
+        // Expired fields are removed as usual. A hash with only expired fields is deleted at once.
         machine.advance(milliseconds: 100_100)
         machine.tick()
         #expect(restore(machine, "late", bytes) == "+OK\r\n")
         expect(machine, [("hkeys late", "*2|$1|a|$1|c"), ("hlen p", ":1")])
         machine.advance(milliseconds: 1000)
         machine.tick()
-        #expect(dump(machine, "i")[0] == 16, "without deadlines as before")
+        #expect(dump(machine, "i")[0] == 16, "a hash without TTLs uses the old format")
         #expect(
             restore(machine, "gone", payload([24, 1, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 0x61, 1, 0x62], version: 12)) == "+OK\r\n")
         expect(machine, [("exists gone", ":0"), ("hlen i", ":1")])
     }
 
-    @Test func deadlinesOfFieldsThatCanNotBeAreRefused() {
+    @Test func invalidFieldTTLsAreRejected() {
         let machine = TestMachine()
         let bodies: [[UInt8]] = [
             [24, 1, 0, 0, 0, 0, 0, 0, 0, 0], [24, 1, 0, 0, 0, 0, 0, 0],
@@ -196,7 +196,7 @@ import Testing
         #expect(machine.run("exists h") == ":0\r\n")
     }
 
-    @Test func whatIsDamagedIsRefusedAndChangesNothing() {
+    @Test func corruptPayloadIsRejectedAndChangesNothing() {
         let machine = TestMachine()
         machine.run("RPUSH k a b c")
         let good = dump(machine, "k")
@@ -212,25 +212,25 @@ import Testing
         }
         #expect(restore(machine, "new", payload([0, 1, 0x61], version: 11)) == "+OK\r\n")
         #expect(restore(machine, "old", payload([0, 1, 0x61], version: 1)) == "+OK\r\n")
-        // With a checksum that fits, what is inside is looked at.
+        // The content is validated even if the checksum is correct.
         let bodies: [[UInt8]] = [
             [], [8], [30], [0], [0, 5, 0x61], [0, 1, 0x61, 0x62], [1, 0], [2, 0], [4, 0], [5, 0], [18, 0],
-            [2, 2, 1, 0x61, 1, 0x61],  // the same member twice
-            [4, 2, 1, 0x61, 1, 0x62, 1, 0x61, 1, 0x62],  // the same field twice
+            [2, 2, 1, 0x61, 1, 0x61],  // duplicate member
+            [4, 2, 1, 0x61, 1, 0x62, 1, 0x61, 1, 0x62],  // duplicate field
             [3, 1, 1, 0x61, 253],  // NaN
-            [3, 1, 1, 0x61, 1, 0x78],  // no number
+            [3, 1, 1, 0x61, 1, 0x78],  // not a number
             [5, 1, 1, 0x61, 0, 0, 0, 0, 0, 0, 0xF8, 0x7F],  // NaN
             [5, 2, 1, 0x61, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0x61, 0, 0, 0, 0, 0, 0, 0, 0],
             [2, 0x80, 0xFF, 0xFF, 0xFF, 0xFF, 1, 0x61],  // more members than bytes
             [0, 0x81, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF],
-            [0, 0xC3, 3, 0x80, 0x7F, 0xFF, 0xFF, 0xFF, 0, 0x61, 0],  // three bytes that claim to unfold to 2 GiB
-            [0, 0xC3, 2, 1, 0x20, 0],  // a reference to before the beginning
+            [0, 0xC3, 3, 0x80, 0x7F, 0xFF, 0xFF, 0xFF, 0, 0x61, 0],  // claims to expand to 2 GiB
+            [0, 0xC3, 2, 1, 0x20, 0],  // a back reference before the start
             [0, 0xC4, 1], [0, 0x82, 1],
             [11, 8, 2, 0, 0, 0, 0, 0, 0, 0],  // no integers
             [11, 12, 2, 0, 0, 0, 2, 0, 0, 0, 2, 0, 1, 0],  // not ascending
             [11, 12, 2, 0, 0, 0, 2, 0, 0, 0, 1, 0, 1, 0],
-            [11, 10, 3, 0, 0, 0, 1, 0, 0, 0, 1, 0],  // no such width
-            [18, 1, 3, 1, 0x61],  // no such kind of node
+            [11, 10, 3, 0, 0, 0, 1, 0, 0, 0, 1, 0],  // invalid width
+            [18, 1, 3, 1, 0x61],  // invalid node kind
             [16, 9, 9, 0, 0, 0, 1, 0, 1, 1, 0xFF],  // a field without a value
             [16, 11, 11, 0, 0, 0, 9, 0, 1, 1, 2, 1, 0xFF],  // a wrong count
             [16, 11, 11, 0, 0, 0, 2, 0, 1, 1, 2, 3, 0xFF],  // a wrong backward length
@@ -259,7 +259,7 @@ import Testing
         0xFF,
     ]
 
-    @Test func olderFormsAreRead() {
+    @Test func legacyEncodingsAreRestored() {
         let machine = TestMachine()
         let all = "*8|$1|a|$1|5|$4|-100|$4|1000|$6|100000|$8|70000000|$10|5000000000|$70|" + String(repeating: "x", count: 70)
         let ziplist = DumpCommandTests.ziplist
@@ -270,7 +270,7 @@ import Testing
             ([2, 2, 0xC1, 0x10, 0x27, 0xC2, 0xA0, 0x86, 0x01, 0x00], "SMEMBERS k", "*2|$5|10000|$6|100000"),
             ([3, 2, 1, 0x61, 3, 0x31, 0x2E, 0x35, 1, 0x62, 255], "ZRANGE k 0 -1 WITHSCORES", "*4|$1|b|$4|-inf|$1|a|$3|1.5"),
             ([4, 1, 1, 0x66, 1, 0x76], "HGETALL k", "*2|$1|f|$1|v"),
-            // A zipmap; one with an unused byte behind the value.
+            // A zipmap, and one with an unused byte after the value.
             ([9, 7, 1, 1, 0x66, 1, 0, 0x76, 0xFF], "HGETALL k", "*2|$1|f|$1|v"),
             ([9, 8, 1, 1, 0x66, 1, 1, 0x76, 0, 0xFF], "HGETALL k", "*2|$1|f|$1|v"),
             ([10, 0x40, 0x75] + ziplist, "LRANGE k 0 -1", all),
@@ -285,26 +285,26 @@ import Testing
         }
     }
 
-    @Test func aListInPiecesIsAQuicklist() {
+    @Test func multiNodeListIsRestoredAsAQuicklist() {
         let machine = TestMachine()
-        // Two nodes: a bare element, and a listpack of "a" and 1.
+        // Two nodes: a plain element, and a listpack of "a" and 1.
         let body: [UInt8] = [18, 2, 1, 1, 0x62, 2, 12, 12, 0, 0, 0, 2, 0, 0x81, 0x61, 2, 1, 1, 0xFF]
         #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
         expect(machine, [("LRANGE k 0 -1", "*3|$1|b|$1|a|$1|1"), ("OBJECT ENCODING k", "$9|quicklist")])
     }
 
-    @Test func compressedStringsAreUnfolded() {
+    @Test func compressedStringsAreDecompressed() {
         let machine = TestMachine()
-        // "a" as it is, then a reference that repeats it 264 times.
+        // A literal "a", then a back reference that repeats it 264 times.
         let body: [UInt8] = [0, 0xC3, 5, 0x41, 0x09, 0, 0x61, 0xE0, 0xFF, 0]
         #expect(restore(machine, "k", payload(body)) == "+OK\r\n")
         #expect(machine.run("GET k") == "$265\r\n" + String(repeating: "a", count: 265) + "\r\n")
     }
 
-    @Test func whatIsCompressedUnfoldsAgain() {
+    @Test func compressionRoundTrips() {
         var random = RandomGenerator(seed: 5)
         for round in 0..<300 {
-            // From letters that repeat to noise, with runs and long distances.
+            // Input ranges from repetitive to random, with runs and distant matches.
             let letters = 1 + random.index(below: round % 2 == 0 ? 3 : 256)
             var bytes: [UInt8] = []
             while bytes.count < 4 + round * 40 {
@@ -331,7 +331,7 @@ import Testing
         }
     }
 
-    @Test func limitsDecideTheForm() {
+    @Test func limitsDetermineTheRestoredEncoding() {
         let machine = TestMachine()
         machine.run("HSET h a 1 b 2")
         machine.run("ZADD z 1 a 2 b")
@@ -349,7 +349,7 @@ import Testing
             ])
     }
 
-    @Test func theChecksumIsThatOfRedis() {
+    @Test func checksumMatchesRedis() {
         #expect(Array("123456789".utf8).withView { CRC64.checksum($0) } == 0xE9C6_D914_C4B8_D9CA)
         let bytes = (0..<1000).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         bytes.withView { view in
@@ -360,7 +360,7 @@ import Testing
         }
     }
 
-    /// A listpack of these entries, as the type's value.
+    /// Builds a value of `type` that is a listpack of these entries.
     private func listpack(_ type: UInt8, _ entries: [[UInt8]]) -> [UInt8] {
         let body = entries.flatMap { $0 + [UInt8($0.count)] }
         let size = body.count + 7
@@ -370,20 +370,20 @@ import Testing
 
     private func word(_ text: String) -> [UInt8] { [0x80 | UInt8(text.utf8.count)] + Array(text.utf8) }
 
-    /// A listpack is taken over as it lies there only where adding its elements would make the same.
-    @Test func onlyWhatIsWrittenAsHereIsTakenOver() {
+    /// A listpack is used as is only if inserting its elements one by one would produce the same bytes.
+    @Test func onlyCanonicalListpacksAreAdopted() {
         let machine = TestMachine()
         let rows: [(type: UInt8, entries: [[UInt8]], expected: [String]?)] = [
             (16, [word("f"), word("v"), [5], [6]], ["hset k f v 5 6"]),
-            // Integers as text, and in a form that is too wide.
+            // Integers stored as text, and in an encoding that is too wide.
             (16, [word("5"), word("17")], ["hset k 5 17"]),
             (16, [[0xF1, 5, 0], [0xC0, 3]], ["hset k 5 3"]),
             (16, [word("-5"), [0xDF, 0xFF]], ["hset k -5 -1"]),
-            // A field that comes twice, also in two forms.
+            // A duplicate field, also in two different encodings.
             (16, [word("f"), word("v"), word("f"), word("w")], nil),
             (16, [[5], word("v"), word("5"), word("w")], nil),
             (16, [word("f"), word("v"), word("v"), word("f")], ["hset k f v v f"]),
-            // A short string with a form for long ones.
+            // A short string in the encoding for long strings.
             (16, [[0xE0, 1, 0x66], word("v")], ["hset k f v"]),
             (20, [word("a"), word("b"), [1]], ["sadd k a b 1"]),
             (20, [word("a"), word("b"), word("a")], nil),
@@ -413,8 +413,8 @@ import Testing
         }
     }
 
-    /// The list that is taken over is one's own: what is changed later is changed in it alone.
-    @Test func whatIsTakenOverIsChanged() {
+    /// The restored key owns its listpack, so later changes affect only that key.
+    @Test func adoptedListpackCanBeModified() {
         var random = RandomGenerator(seed: 3)
         let machine = TestMachine()
         for round in 0..<15 {

@@ -3,16 +3,16 @@ import Database
 import RESP
 import Testing
 
-/// Expiry is an event in the log: the entry's time decides, never a reader's.
+/// Expiry follows the timestamps of log entries, never a reader's clock.
 @Suite struct ExpiryTests {
-    @Test func aKeyIsThereUntilAnEntryReachesItsDeadline() {
+    @Test func keyExistsUntilAnEntryReachesItsExpiryTime() {
         let machine = TestMachine()
         machine.run("SET a 1 PX 100")
         #expect(machine.machine.nextDeadline == WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.advance(milliseconds: 99)
         machine.tick()
         #expect(machine.run("GET a") == "$1\r\n1\r\n")
-        // A reader's clock is ahead: the key is still there, with the least that it can have left.
+        // The reader's clock is ahead. The key still exists, with the minimum TTL.
         machine.advance(milliseconds: 5000)
         #expect(machine.run("GET a") == "$1\r\n1\r\n")
         #expect(machine.run("PTTL a") == ":1\r\n")
@@ -23,7 +23,7 @@ import Testing
         #expect(machine.machine.execution.statistics.expiredKeys == 1)
     }
 
-    @Test func theDeadlineIsReachedExactly() {
+    @Test func keyExpiresExactlyAtItsExpiryTime() {
         let machine = TestMachine()
         machine.run("SET a 1 PX 100")
         machine.advance(milliseconds: 100)
@@ -31,7 +31,7 @@ import Testing
         #expect(machine.run("EXISTS a") == ":0\r\n")
     }
 
-    @Test func removalIsBoundedAndGoesOn() {
+    @Test func activeExpiryIsBoundedPerEntryAndContinues() {
         let machine = TestMachine()
         let count = StateMachine.expiredKeysPerEntry * 3 + 5
         for number in 0..<count { machine.run(["SET", "k\(number)", "v", "PX", "\(100 + number % 7)"]) }
@@ -40,7 +40,7 @@ import Testing
         machine.tick()
         #expect(machine.machine.keyCount(0) == count + 1 - StateMachine.expiredKeysPerEntry)
         #expect(machine.machine.hasExpiredKeys && machine.machine.nextDeadline != nil)
-        #expect(machine.run("KEYS *") == "*1\r\n$5\r\nstays\r\n", "what is due is invisible, removed or not")
+        #expect(machine.run("KEYS *") == "*1\r\n$5\r\nstays\r\n", "expired keys are invisible before they are removed")
         #expect(machine.run("DBSIZE") == ":1\r\n")
         var entries = 0
         while machine.machine.hasExpiredKeys {
@@ -51,8 +51,8 @@ import Testing
         machine.checkInvariants()
     }
 
-    /// Behind writes of one entry a read is an item of that entry, before its end removes anything.
-    @Test func whatIsDueIsNotCountedWithinAnEntry() {
+    /// A read that follows writes in the same entry executes before active expiry runs at the end of that entry.
+    @Test func expiredKeysAreNotCountedWithinAnEntry() {
         let machine = TestMachine()
         let output = ByteBuffer()
         let lines = [
@@ -73,8 +73,8 @@ import Testing
         machine.checkInvariants()
     }
 
-    /// Nodes with different tables and heaps remove the same keys.
-    @Test func whatIsRemovedDoesNotDependOnHistory() {
+    /// Nodes with different table and heap layouts remove the same keys.
+    @Test func expiryOrderDoesNotDependOnHistory() {
         let plain = TestMachine(seed: 9)
         let used = TestMachine(seed: 9)
         for number in 0..<3000 { used.run(["SET", "old\(number)", "v", "PX", "\(10_000 + number)"]) }
@@ -88,7 +88,7 @@ import Testing
         #expect(plain.machine.contentDigest() == used.machine.contentDigest())
     }
 
-    @Test func aWriteToAnExpiredKeyStartsAfresh() {
+    @Test func writeToAnExpiredKeyCreatesANewKey() {
         let machine = TestMachine()
         machine.run("DEBUG SET-ACTIVE-EXPIRE 0")
         machine.run("SET n 41 PX 100")
@@ -104,7 +104,7 @@ import Testing
             ])
     }
 
-    @Test func deadlinesFollowTheirKeys() {
+    @Test func expiryIndexStaysConsistentUnderRandomCommands() {
         let machine = TestMachine()
         var random = RandomGenerator(seed: 4)
         for _ in 0..<4000 {
@@ -131,7 +131,7 @@ import Testing
         machine.checkInvariants()
     }
 
-    @Test func averageTimeToLive() {
+    @Test func averageTTLIsComputedPerDatabase() {
         let machine = TestMachine()
         machine.run("SET a 1 PX 1000")
         machine.run("SET b 1 PX 3000")
@@ -139,8 +139,8 @@ import Testing
         #expect(machine.machine.averageTTL(1) == 0)
     }
 
-    /// The leader's time may be any number: a deadline near the end of time overflows nothing.
-    @Test func deadlinesAtTheEndOfTime() {
+    /// The leader's time may be any number. An expiry time near Int64.max must not overflow.
+    @Test func maximumExpiryTimeDoesNotOverflow() {
         let machine = TestMachine()
         machine.run("SET a 1 PXAT 9223372036854775807")
         #expect(machine.run("PEXPIRETIME a") == ":9223372036854775807\r\n")

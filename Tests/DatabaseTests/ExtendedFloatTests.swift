@@ -2,9 +2,9 @@ import Base
 import Database
 import Testing
 
-/// INCRBYFLOAT's text, as redis-server on x86-64 gives it with its 80-bit long double.
+/// INCRBYFLOAT replies, as redis-server on x86-64 formats them with its 80-bit long double.
 @Suite struct ExtendedFloatTests {
-    /// A value, what is added, and the reply.
+    /// The initial value, the increment and the reply.
     static let rows: [(value: String, increment: String, reply: String)] = [
         ("0", "0.1", "$3|0.1"),
         ("0.1", "0.2", "$3|0.3"),
@@ -158,7 +158,7 @@ import Testing
         ("5.1215844677489438794243205372e-798", "592872484580112522e0", "$18|592872484580112522"),
     ]
 
-    @Test func textIsThatOfALongDouble() {
+    @Test func repliesMatchLongDoubleArithmetic() {
         let machine = TestMachine()
         for row in ExtendedFloatTests.rows {
             machine.run(["SET", "f", row.value])

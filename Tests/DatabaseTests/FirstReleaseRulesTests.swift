@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Entries of format 2 must do what release 85dbb67 did with them. `Tests/failover/replay` compares with its binary.
+/// Entries of format 2 must have the same effect as in release 85dbb67. `Tests/failover/replay` compares with its binary.
 @Suite struct FirstReleaseRulesTests {
     /// A state machine whose writes are entries of one format.
     private final class Subject {
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test(arguments: ["xreadgroup group g worker block 0 streams s >", "xread block 0 streams s $"])
-    func aBlockingReadStaysRefused(_ command: String) {
+    func blockingStreamReadIsStillRejectedInOldEntries(_ command: String) {
         let subject = Subject(format: 2, ["xgroup create s g 0 mkstream"])
         #expect(subject.write(command) == "-ERR BLOCK is not supported yet\r\n")
         #expect(subject.machine.machine.execution.system.count == 0)
@@ -84,13 +84,13 @@ import Testing
         #expect((subject.stored("limit") != nil) == (format == 2))
     }
 
-    @Test(arguments: [2, 3] as [UInt8]) func lmoveGivesItsKeysTheSameVersionsAsThen(format: UInt8) throws {
+    @Test(arguments: [2, 3] as [UInt8]) func lmoveKeepsItsKeyVersionOrderInOldEntries(format: UInt8) throws {
         let subject = Subject(format: format, ["rpush from a b", "lmove from to left left"])
         let (from, to) = (try #require(subject.stored("from")), try #require(subject.stored("to")))
         #expect((from.version < to.version) == (format == 2))
     }
 
-    @Test(arguments: [2, 3] as [UInt8]) func restoreTakesOnlyThePayloadsOfThen(format: UInt8) {
+    @Test(arguments: [2, 3] as [UInt8]) func restoreAcceptsOnlyOldPayloadsInOldEntries(format: UInt8) {
         let subject = Subject(format: format, ["set k v"])
         #expect(subject.write("restore a 0", payload(subject.dumpBody("k"), version: 12)) == "+OK\r\n")
         #expect((subject.write("restore b 0", payload(subject.dumpBody("k"), version: 13)) == "+OK\r\n") == (format == 3))

@@ -5,7 +5,7 @@ import Testing
 @testable import Commands
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct GeoCommandTests {
     private func sicily() -> TestMachine {
         let machine = TestMachine()
@@ -13,7 +13,7 @@ import Testing
         return machine
     }
 
-    @Test func positionsAreKept() {
+    @Test func positionsAreStoredAndRead() {
         let machine = sicily()
         expect(
             machine,
@@ -35,7 +35,7 @@ import Testing
         expect(machine, [("geopos s new nope", "*2|*2|,2.00000256299972534|,2.0000001856465488|_")])
     }
 
-    @Test func searchesFindWhatIsInside() {
+    @Test func searchesFindMembersInsideTheArea() {
         let machine = sicily()
         machine.run("geoadd s 12.758489 38.788135 edge1 17.241510 38.788135 edge2")
         expect(
@@ -63,7 +63,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = sicily()
         let unit = "-ERR unsupported unit provided. please use M, KM, FT, MI"
         expect(
@@ -114,8 +114,8 @@ import Testing
             ])
     }
 
-    /// Cells and their neighbours miss nothing: a search finds what looking at every member finds.
-    @Test func searchesAgreeWithLookingAtEveryMember() {
+    /// Searching a cell and its neighbours must find the same members as a full scan.
+    @Test func searchesMatchAFullScan() {
         let machine = TestMachine()
         var random = RandomGenerator(seed: 8)
         func degrees(_ most: Double) -> Double { (Double(random.next() >> 11) * 0x1p-53 * 2 - 1) * most }
@@ -124,7 +124,7 @@ import Testing
             machine.run(["geoadd", "g", "\(longitude)", "\(latitude)", "m\(number)"])
         }
         guard case .value(let value) = machine.machine.execution.read(SortedSetValue.self, at: ByteView("g")) else {
-            Issue.record("the key is there")
+            Issue.record("the key must exist")
             return
         }
         for round in 0..<300 {
@@ -134,7 +134,7 @@ import Testing
                 : GeoHash.Position(longitude: degrees(170), latitude: degrees(70))
             let radius = [1, 10, 100, 1000][random.index(below: 4)] * (1 + degrees(1))
             let kind = round % 3 == 0 ? GeoShape.Kind.box(width: radius, height: radius * 1.5) : .circle(radius: radius)
-            // Not around the back of the world: there Redis's cells miss something too.
+            // Ignores members across the antimeridian, which Redis's cells miss too.
             let shape = GeoShape(center: center, kind: kind, unit: 1000)
             var expected: [[UInt8]] = []
             value.forEach { member, score in
@@ -161,9 +161,9 @@ import Testing
         }
     }
 
-    /// What is told to be far away by an estimate is farther away than the radius: also around the poles, around the world, and at the very
-    /// edge.
-    @Test func whatIsFarIsOutside() {
+    /// A position that the estimate rejects must be outside the radius, including near the poles, across the antimeridian and at
+    /// the boundary.
+    @Test func distanceEstimateNeverRejectsAMatch() {
         var random = RandomGenerator(seed: 21)
         func degrees(_ most: Double) -> Double { (Double(random.next() >> 11) * 0x1p-53 * 2 - 1) * most }
         for round in 0..<40_000 {
@@ -173,7 +173,7 @@ import Testing
                 longitude: min(max(center.longitude + degrees(near), -180), 180),
                 latitude: min(max(center.latitude + degrees(near), -85), 85))
             let distance = GeoShape.distance(center, position)
-            // As far as the position, a little nearer or farther, or anything.
+            // The radius is the exact distance, slightly less or more, or random.
             let factor = [1, 0x1.ffffffffffffep-1, 0x1.0000000000001p+0, 1 + degrees(0.001), degrees(2).magnitude][round % 5]
             let radius = distance * factor
             let found = GeoShape(center: center, kind: .circle(radius: radius), unit: 1).distance(to: position)
@@ -181,7 +181,7 @@ import Testing
         }
     }
 
-    @Test func cellsAndPositionsGoBackAndForth() {
+    @Test func geohashesRoundTrip() {
         var random = RandomGenerator(seed: 9)
         for _ in 0..<2000 {
             let hash = GeoHash(bits: random.next() >> 12, step: GeoHash.stepMax)
@@ -190,7 +190,7 @@ import Testing
             #expect(hash.neighbour(east: 1, north: -1).neighbour(east: -1, north: 1) == hash)
         }
         for score in [-1.0, -0.5, 1e19, -1e19, .infinity, -.infinity, 0x1p63, 0x1p52] {
-            #expect(GeoHash(score: score).position.isValid, "any score stands for a position")
+            #expect(GeoHash(score: score).position.isValid, "every score decodes to a valid position")
         }
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct HashCommandTests {
     @Test func aFieldIsSetAndRead() {
         let machine = TestMachine()
@@ -38,7 +38,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -73,7 +73,7 @@ import Testing
             ])
     }
 
-    @Test func numbersInFieldsCount() {
+    @Test func numericFieldsAreIncremented() {
         let machine = TestMachine()
         expect(
             machine,
@@ -113,7 +113,7 @@ import Testing
             ])
     }
 
-    @Test func scanReturnsWhatMatches() {
+    @Test func hscanReturnsMatchingFields() {
         let machine = TestMachine()
         expect(
             machine,

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// The bytes and the counts are those of a real Redis: 7.0.15 gave the figures below.
+/// The expected bytes and counts come from Redis 7.0.15.
 @Suite struct HyperLogLogTests {
     private static let invalid = "-WRONGTYPE Key is not a valid HyperLogLog string value."
     private static let damaged = "-INVALIDOBJ Corrupted HLL object detected"
@@ -20,12 +20,12 @@ import Testing
         machine.machine.execution.peek(ByteView(key))?.bytes.array ?? []
     }
 
-    @Test func theSelfTestFindsNothing() {
+    @Test func pfselftestPasses() {
         expect(
             TestMachine(), [("pfselftest", "+OK"), ("pfselftest x", "-ERR wrong number of arguments for 'pfselftest' command")])
     }
 
-    @Test func bytesAndCountsAreRedisOwn() {
+    @Test func bytesAndCountsMatchRedis() {
         let machine = TestMachine()
         machine.run("pfadd h")
         var added = 0
@@ -40,13 +40,13 @@ import Testing
             let bytes = bytes(machine, "h")
             #expect(bytes.count == row.bytes && bytes.withView { CRC32C.checksum($0) } == row.checksum, "\(row.count)")
             #expect(machine.run("pfcount h") == ":\(row.estimate)\r\n")
-            #expect(machine.run("pfcount h") == ":\(row.estimate)\r\n", "the remembered count is the same")
+            #expect(machine.run("pfcount h") == ":\(row.estimate)\r\n", "the cached count is the same")
             #expect(machine.run("pfcount h nope h") == ":\(row.estimate)\r\n", "a union with itself is the same")
         }
         #expect(machine.run("object encoding h") == "$3\r\nraw\r\n")
     }
 
-    @Test func mergingAndLookingInside() {
+    @Test func pfmergeAndPfdebugMatchRedis() {
         let machine = TestMachine()
         add(machine, "a", "a", 0..<300)
         add(machine, "b", "b", 0..<300)
@@ -76,7 +76,7 @@ import Testing
         #expect(machine.run("pfdebug encoding b") == "+dense\r\n")
     }
 
-    @Test func otherStringsAreRefused() {
+    @Test func nonHyperLogLogStringsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -92,7 +92,7 @@ import Testing
             ])
     }
 
-    @Test func aNotedCountIsBelieved() {
+    @Test func cachedCountIsTrusted() {
         let machine = TestMachine()
         var bytes = HyperLogLog.empty()
         bytes[8] = 77
@@ -103,8 +103,8 @@ import Testing
         #expect(machine.run("pfcount k") == ":1\r\n")
     }
 
-    /// Errors have no partial effect, whatever stands behind the header.
-    @Test func damageIsFoundAndChangesNothing() {
+    /// An error has no partial effect, whatever follows the header.
+    @Test func corruptionIsDetectedAndChangesNothing() {
         let machine = TestMachine()
         let header = Array(HyperLogLog.empty()[..<15]) + [0x80]
         let bodies: [[UInt8]] = [[], [0x7F], [0x7F, 0xFE], [0x7F, 0xFF, 0x00], [0x00], [0xFF, 0x7F, 0xFF]]
@@ -119,8 +119,8 @@ import Testing
         }
     }
 
-    /// Any bytes: never past the end (a view checks every access), and what is changed stays as whole as it was.
-    @Test func anyBytesAreRead() {
+    /// Arbitrary bytes cause no out-of-bounds access (views check every access), and an update doesn't change a value's validity.
+    @Test func arbitraryBytesAreHandledSafely() {
         var random = RandomGenerator(seed: 11)
         let machine = TestMachine()
         var seed = HyperLogLog.empty()
@@ -145,13 +145,13 @@ import Testing
             machine.run("pfcount k k")
             machine.run("pfdebug decode k")
             let merged = machine.run("pfmerge d k")
-            #expect((merged == "+OK\r\n") == isWhole, "adding neither heals nor breaks")
+            #expect((merged == "+OK\r\n") == isWhole, "PFADD doesn't change whether the value is valid")
             if isWhole { #expect(added.hasPrefix(":")) }
             machine.run("del d")
         }
     }
 
-    @Test func registersOfBothFormsAgree() {
+    @Test func sparseAndDenseRegistersAgree() {
         var random = RandomGenerator(seed: 12)
         var sparse = HyperLogLog.empty()
         var dense = sparse.withView { HyperLogLog.dense($0) } ?? []
@@ -180,14 +180,13 @@ import Testing
         }
     }
 
-    /// Registers that are raised in ascending order, with the search going on where it was, give the same bytes as each by itself, whatever
-    /// stood there.
+    /// Raising registers in ascending order with a resumed search gives the same bytes as raising each one separately.
     @Test(arguments: [UInt64(1), 2, 3, 4]) func raisingInOrderGivesTheSameBytes(seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         var stepwise = HyperLogLog.empty()
         var inOrder = stepwise
         for _ in 0..<40 {
-            // Dense clusters of few values, so that opcodes are cut and joined.
+            // Tight clusters of few values, so that opcodes are split and merged.
             let base = random.index(below: HyperLogLog.registers - 40)
             var start = SparsePlace.first
             for register in base..<(base + 40) where random.index(below: 3) > 0 {
@@ -200,8 +199,8 @@ import Testing
         }
     }
 
-    /// A search that begins where the one before it said gives the same bytes as one from the front.
-    @Test(arguments: [UInt64(1), 2, 3]) func raisingFromWhereASearchEndedGivesTheSameBytes(seed: UInt64) {
+    /// A search that resumes from the previous position gives the same bytes as a search from the start.
+    @Test(arguments: [UInt64(1), 2, 3]) func resumedSearchGivesTheSameBytes(seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         var front = HyperLogLog.empty()
         var onwards = front

@@ -151,7 +151,7 @@ import Testing
             ])
     }
 
-    @Test func deadlinesAreSetUnderConditions() {
+    @Test func expireHonoursItsConditions() {
         let machine = TestMachine()
         expect(
             machine,
@@ -199,7 +199,7 @@ import Testing
             ])
     }
 
-    @Test func lookingAtAKeyIsNoUseOfIt() {
+    @Test func inspectingAKeyDoesNotResetItsIdleTime() {
         let machine = TestMachine()
         machine.run("SET a 1")
         machine.advance(milliseconds: 5000)

@@ -10,11 +10,11 @@ import Testing
             ("", 0), ("foo", 12182), ("123456789", 12739), ("foo{}{bar}", 8363), ("foo{{bar}}zap", 4015), ("{", 4092),
             ("}{a}", 15495), ("{user:1}:name", 10778), ("user:1", 10778),
         ])
-    func aKeyHasASlot(_ key: String, _ slot: Int) {
+    func keysMapToTheExpectedSlots(_ key: String, _ slot: Int) {
         #expect(Array(key.utf8).withView { KeySlot.of($0) } == slot)
     }
 
-    @Test func keysOfASlotAreCountedAndNamed() {
+    @Test func keysInASlotAreCountedAndListed() {
         let clients = TestMachine()
         clients.run("mset {a}1 x {a}2 x {b}1 x")
         #expect(clients.run("cluster countkeysinslot 15495") == ":2\r\n")

@@ -3,9 +3,9 @@ import Commands
 import Database
 import Testing
 
-/// Keyspace events (`notify-keyspace-events`). What each command says is compared with Redis by Tests/peers/keyspace_events.py.
+/// Keyspace events (`notify-keyspace-events`). Tests/peers/keyspace_events.py compares each command's events with Redis.
 @Suite struct KeyspaceEventTests {
-    /// A machine whose one client listens to all events.
+    /// A machine with one client that subscribes to all events.
     private struct Listener {
         let machine = TestMachine()
 
@@ -16,7 +16,7 @@ import Testing
             machine.machine.execution.deliveries.removeAll()
         }
 
-        /// What is published by a command: channels without their beginning, and messages.
+        /// Runs a command and returns its events: the channel without its prefix, and the message.
         func events(_ command: String) -> [String] {
             machine.run(command)
             return taken()
@@ -46,7 +46,7 @@ import Testing
         #expect(listener.events("LPOP l") == ["space@3__:l lpop", "event@3__:lpop l", "space@3__:l del", "event@3__:del l"])
     }
 
-    @Test func onlyWhatIsWantedIsPublished() {
+    @Test func onlyEnabledEventsArePublished() {
         let listener = Listener("Kl")
         #expect(listener.events("SET a 1") == [])
         #expect(listener.events("RPUSH l 1") == ["space@0__:l rpush"])
@@ -58,7 +58,7 @@ import Testing
         #expect(listener.events("SET c 1") == [])
     }
 
-    @Test func whatIsReadToBeStoredIsMissed() {
+    @Test func storeCommandsPublishKeyMissForMissingSources() {
         let listener = Listener("Em")
         for command in ["ZUNIONSTORE d 2 a b", "ZINTERSTORE d 2 a b", "ZDIFFSTORE d 2 a b", "SUNIONSTORE d a b"] {
             #expect(listener.events(command) == ["event@0__:keymiss a", "event@0__:keymiss b"], "\(command)")
@@ -66,7 +66,7 @@ import Testing
         #expect(listener.events("ZRANGESTORE d a 0 -1") == ["event@0__:keymiss a"])
     }
 
-    @Test func aKeyExpiresOnceWhoeverMeetsItFirst() {
+    @Test func lazyAndActiveExpiryPublishOneEvent() {
         let listener = Listener("Ex$")
         listener.machine.run("SET a 1 PX 10")
         listener.machine.run("SET b 1 PX 10")
@@ -83,7 +83,7 @@ import Testing
         #expect(listener.taken() == ["event@0__:expired c"])
     }
 
-    @Test func fieldsOfHashesExpire() {
+    @Test func fieldExpiryPublishesEvents() {
         let listener = Listener("Ehg")
         #expect(listener.events("HSET h a 1 b 2") == ["event@0__:hset h"])
         #expect(listener.events("HPEXPIRE h 10 FIELDS 1 a") == ["event@0__:hexpire h"])
@@ -96,7 +96,7 @@ import Testing
         #expect(listener.taken() == ["event@0__:hexpired h", "event@0__:del h"])
     }
 
-    @Test func lettersAreShownAsRedisDoes() {
+    @Test func eventFlagsAreFormattedAsInRedis() {
         for (given, shown) in [
             ("KEA", "AKE"), ("AKEnm", "AKEm"), ("g$lshzxetdKE", "AKE"), ("mnK", "nKm"), ("$gE", "g$E"), ("xE", "xE"),
         ] {
@@ -108,7 +108,7 @@ import Testing
         #expect(machine.run("KV.SET-PARAMETER notify-keyspace-events Kq").hasPrefix("-ERR Invalid event class character"))
     }
 
-    @Test func aStateRemembersWhatIsWanted() throws {
+    @Test func eventSettingSurvivesAReload() throws {
         let machine = TestMachine()
         let before = machine.machine.digest()
         machine.run("KV.SET-PARAMETER notify-keyspace-events KEA")

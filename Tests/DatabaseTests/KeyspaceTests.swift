@@ -5,7 +5,7 @@ import RESP
 import Testing
 
 @Suite struct KeyspaceTests {
-    /// A plain model of one database: what must be there after any sequence of changes.
+    /// Compares one database with a simple model after random changes.
     @Test(arguments: [1, 2, 3] as [UInt64])
     func agreesWithADictionary(seed: UInt64) {
         let machine = TestMachine(seed: seed)
@@ -36,10 +36,10 @@ import Testing
         }
     }
 
-    /// A cleaning job by SCAN, and keys that run out together, leave keys whose hashes lie close together. A state of those has to load again, from
-    /// wherever the job was, and what is set anew has to find room.
+    /// A SCAN-based cleanup or a mass expiry leaves keys with clustered hashes. Such a state must load at any stage of the
+    /// cleanup, and new keys must still fit.
     @Test(.long, arguments: [500, 3_000, 20_000])
-    func keysThatWentInOrderOfTheirHashesLeaveAStateThatLoads(count: Int) throws {
+    func stateLoadsAfterDeletingKeysInHashOrder(count: Int) throws {
         let machine = TestMachine()
         for number in 0..<count { machine.run(["SET", "k:\(number)", "x"]) }
         var cursor = "0"
@@ -55,7 +55,7 @@ import Testing
         #expect(machine.machine.keyCount(0) == 0)
     }
 
-    @Test func memoryComesBack() {
+    @Test func deletingKeysReleasesMemory() {
         let machine = TestMachine()
         let empty = machine.machine.usedMemory
         for number in 0..<5000 { machine.run(["SET", "key:\(number)", String(repeating: "x", count: number % 200)]) }
@@ -90,7 +90,7 @@ import Testing
         machine.checkInvariants()
     }
 
-    @Test func sameLogSameDigest() {
+    @Test func sameLogGivesTheSameDigest() {
         let first = TestMachine(seed: 5)
         var random = RandomGenerator(seed: 99)
         for _ in 0..<4000 {

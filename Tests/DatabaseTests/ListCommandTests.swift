@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct ListCommandTests {
     @Test func bothEndsPushAndPop() {
         let machine = TestMachine()
@@ -38,7 +38,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -83,7 +83,7 @@ import Testing
             ])
     }
 
-    @Test func elementsInTheMiddleChange() {
+    @Test func innerElementsCanBeChanged() {
         let machine = TestMachine()
         expect(
             machine,
@@ -113,7 +113,7 @@ import Testing
             ])
     }
 
-    @Test func positionsAreFound() {
+    @Test func lposFindsPositions() {
         let machine = TestMachine()
         expect(
             machine,
@@ -135,7 +135,7 @@ import Testing
             ])
     }
 
-    @Test func elementsMove() {
+    @Test func elementsMoveBetweenLists() {
         let machine = TestMachine()
         expect(
             machine,
@@ -172,7 +172,7 @@ import Testing
             ])
     }
 
-    @Test func sizesOfChunksBeyondTheirRangeAreTakenAsTheNearest() {
+    @Test func outOfRangeListpackSizesAreClamped() {
         let machine = TestMachine()
         expect(
             machine,

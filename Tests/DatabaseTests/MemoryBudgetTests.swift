@@ -3,7 +3,7 @@ import Testing
 
 @testable import Database
 
-/// Commands whose memory use does not show in their arguments.
+/// Commands whose memory use can't be estimated from their arguments.
 @Suite struct MemoryBudgetTests {
     private let machine = TestMachine()
     private var execution: Execution { machine.machine.execution }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Small collections stand in their entries as bare pages; commands see objects.
+/// Small collections are stored as bare pages, and are opened as objects for commands.
 @Suite struct OpenValuesTests {
     private func entry(_ machine: TestMachine, _ key: String) -> StoredKey? {
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0) }
@@ -18,8 +18,8 @@ import Testing
         ("hset k f v", "hset k g 7", "hgetall k"),
     ]
 
-    /// A small collection is a bare page after the command that made it, one that changed it and one that read it.
-    @Test func smallCollectionsAreBareAtRest() {
+    /// A small collection is a bare page again after each command that creates, changes or reads it.
+    @Test func smallCollectionsAreBarePagesBetweenCommands() {
         for row in OpenValuesTests.small {
             let machine = TestMachine()
             for command in [row.make, row.more, row.read, "object encoding k", "expire k 100", "persist k", "rename k k"] {
@@ -30,8 +30,8 @@ import Testing
         }
     }
 
-    /// What has grown out of the small form is an object that knows its entry, whatever becomes of that.
-    @Test func largeCollectionsKnowTheirEntry() {
+    /// A collection that outgrows the compact encoding is an object whose reference to its entry stays correct.
+    @Test func largeCollectionsReferenceTheirEntry() {
         let large = [
             ("rpush k", 3000), ("sadd k x", 200), ("sadd k", 600), ("zadd k", 400), ("hset k", 1200),
         ]
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    /// A copy shares the page until one of the two changes, in whichever order.
+    /// A copy shares the page until either key changes.
     @Test func copiesAreIndependent() {
         for row in OpenValuesTests.small {
             for changed in ["k", "copy"] {
@@ -71,8 +71,8 @@ import Testing
         }
     }
 
-    /// Whoever holds an object beyond its command has an empty one, and nobody else is given it.
-    @Test func anObjectThatIsHeldIsNotUsedAgain() {
+    /// An object that is retained after its command is emptied and never reused.
+    @Test func retainedObjectIsNotReused() {
         let machine = TestMachine()
         machine.run("hset a f v")
         machine.run("hset b f w")
@@ -87,9 +87,9 @@ import Testing
         machine.checkInvariants()
     }
 
-    /// Many commands on few keys: a machine whose collections are large from the start gives the same answers, and the account of
-    /// memory comes down to nothing.
-    @Test(arguments: [UInt64(1), 2, 3]) func anythingGoes(seed: UInt64) {
+    /// Runs many commands on a few keys. A machine that uses the large encodings gives the same replies, and memory accounting
+    /// returns to zero.
+    @Test(arguments: [UInt64(1), 2, 3]) func encodingsAgreeUnderRandomCommands(seed: UInt64) {
         let small = TestMachine(seed: 5)
         let large = TestMachine(seed: 5)
         for name in ["hash-max-listpack-entries", "zset-max-listpack-entries", "list-max-listpack-size"] {

@@ -4,7 +4,7 @@ import Testing
 @testable import Database
 
 @Suite struct OrderedSetTests {
-    /// The set grows over many pages and shrinks to nothing again.
+    /// The set grows to many pages and shrinks to empty again.
     @Test(arguments: 1...3) func matchesASortedArray(_ seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         var (set, model) = (OrderedSet<Int>(), Set<Int>())

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Database
 
-/// Files as the servers of sixteen years write them, made here byte by byte.
+/// RDB files in the formats of old and new servers, built byte by byte.
 @Suite struct RDBFileTests {
-    // MARK: making files
+    // MARK: building files
 
     private static func text(_ text: String) -> [UInt8] { [UInt8(text.utf8.count)] + Array(text.utf8) }
     private static func key(_ type: UInt8, _ name: String, _ value: [UInt8]) -> [UInt8] { [type] + text(name) + value }
@@ -21,9 +21,9 @@ import Testing
         Array(head.utf8) + records.flatMap { $0 } + [255] + sum
     }
 
-    /// What a file has besides keys.
+    /// The content of a file other than keys.
     private struct Rest: Equatable {
-        /// Sources of libraries.
+        /// The source code of function libraries.
         var functions: [String?] = []
         var modules: [String] = []
         var facts: [String] = []
@@ -31,7 +31,7 @@ import Testing
         var behind = 0
     }
 
-    /// Reads a file and brings its keys into a machine, as an import does.
+    /// Reads a file and loads its keys into a machine, as an import does.
     @discardableResult
     private func load(_ file: [UInt8], into machine: TestMachine, now: Int64 = .min) throws -> Rest {
         var rest = Rest()
@@ -78,13 +78,13 @@ import Testing
 
     // MARK: versions
 
-    @Test func versionsAreThoseOfTheServers() throws {
+    @Test func knownRDBVersionsAreAccepted() throws {
         typealias Files = RDBFileTests
         for version in 1...17 {
             let machine = TestMachine()
             let digits = "\(version)"
             let head = "REDIS" + String(repeating: "0", count: 4 - digits.count) + digits
-            // Before version 5 nothing stands behind the end.
+            // Before version 5 there is no checksum after the end marker.
             let file = Files.file(
                 head, [[254, 0], Files.string("k", "v")], sum: version < 5 ? [] : [UInt8](repeating: 0, count: 8))
             #expect(try load(file, into: machine) == Rest())
@@ -106,11 +106,11 @@ import Testing
                 == "it has RDB version 18, and versions 1 to 17 are read, and of Valkey 80 and 81")
     }
 
-    /// Redis 2.4: hashes as zipmaps, deadlines in seconds, no facts, no checksum.
+    /// Redis 2.4: hashes as zipmaps, expiry times in seconds, no auxiliary fields and no checksum.
     @Test func filesOfOldServersAreRead() throws {
         typealias Files = RDBFileTests
         let machine = TestMachine()
-        // Two pairs; the second value has three unused bytes behind it.
+        // Two pairs. The second value is followed by three unused bytes.
         let zipmap: [UInt8] = [2, 1, 0x66, 2, 0, 0x31, 0x32, 1, 0x67, 1, 3, 0x78, 0, 0, 0, 0xFF]
         // "a", 5, -300.
         let ziplist: [UInt8] = [20, 0, 0, 0, 15, 0, 0, 0, 3, 0, 0, 1, 0x61, 3, 0xF6, 2, 0xC0, 0xD4, 0xFE, 0xFF]
@@ -125,7 +125,7 @@ import Testing
                 Files.key(10, "ziplist", [UInt8(ziplist.count)] + ziplist),
                 Files.key(11, "intset", [UInt8(intset.count)] + intset),
                 Files.key(12, "scored", [UInt8(scored.count)] + scored),
-                // An integer as a string, and text scores; the infinities are lengths.
+                // An integer as a string, and scores as text. Special lengths encode the infinities.
                 Files.key(0, "number", [0xC1, 0x2C, 1]), Files.key(1, "list", [2, 1, 0x61, 0xC0, 0xFF]),
                 Files.key(3, "set", [3, 1, 0x61, 3, 0x32, 0x2E, 0x35, 1, 0x62, 254, 1, 0x63, 255]), [254, 3],
                 Files.string("elsewhere", "w"),
@@ -147,8 +147,8 @@ import Testing
 
     // MARK: records
 
-    /// Everything that may stand around a key, of all servers. What belongs to a key stays with it, whatever comes between.
-    @Test func recordsAroundKeysAreKnown() throws {
+    /// Covers the metadata records of all servers. A key's metadata applies to it even if other records come in between.
+    @Test func metadataRecordsAreRecognized() throws {
         typealias Files = RDBFileTests
         let library = Files.text("mylib") + Files.text("LUA")
         let module: [UInt8] = [0x81, 0x45, 0xE2, 0x52, 0x38, 0xDF, 0x91, 0x2C, 0x03]
@@ -159,7 +159,7 @@ import Testing
                 [246] + library + [1] + Files.text("what it does") + Files.text("code"), [245] + Files.text("#!lua name=lib"),
                 [247] + module + [2, 1, 1, 5, 2, 9, 5] + Files.text("part") + [3, 0, 0, 0, 0, 4] + Files.integer(0) + [0],
                 [254, 0, 251, 4, 1, 244, 0x55, 0x12, 4, 1], [252] + Files.integer(1_700_000_050_000), [248, 5],
-                // KeyDB has a fact between a key and its deadline.
+                // KeyDB writes an auxiliary field between a key and its expiry time.
                 [250] + Files.text("mvcc-tstamp") + Files.text("17"), Files.string("a", "1"), [249, 9], Files.string("b", "2"),
                 [107, 3, 121, 0x40, 0xFF], Files.string("c", "3"), [243, 1, 0x6B, 0x6D, 0x65, 0x74, 2, 7, 0],
                 Files.string("d", "4"),
@@ -172,7 +172,7 @@ import Testing
                     facts: ["redis-ver=7.4.5", "mvcc-tstamp=17"], behind: 4))
         expect(machine, [("PTTL a", ":50000"), ("PTTL b", ":-1"), ("MGET a b c d", "*4|$1|1|$1|2|$1|3|$1|4")])
 
-        // The same number is another record in a file of Valkey.
+        // The same opcode means a different record in a Valkey file.
         let valkey = Files.file(
             "VALKEY080", [[244, 1, 1, 0, 243] + Files.text("job") + [2, 0, 9, 20, 0x40, 0x80], Files.string("a", "1")])
         #expect(try load(valkey, into: TestMachine()).slotImports == 1)
@@ -181,7 +181,7 @@ import Testing
         #expect(error(Files.file("REDIS0009", [Files.key(6, "m", [1])])) == .unknownRecord(6, offset: 9))
     }
 
-    @Test func damageIsNamedWithItsKey() {
+    @Test func corruptionErrorNamesTheKey() {
         typealias Files = RDBFileTests
         let cut = Array(Files.file("REDIS0011", [Files.key(1, "a\u{1B}b", [3, 1, 0x61])]).prefix(17))
         #expect(error(cut) == .damaged(.invalidLength, offset: 15, key: [0x61, 0x1B, 0x62]))
@@ -191,9 +191,9 @@ import Testing
         #expect(error(Files.file("REDIS0011", [], sum: [1, 0, 0, 0, 0, 0, 0, 0])) == .wrongChecksum)
     }
 
-    /// What names unfold to counts for each by itself: many of them are no damage.
-    @Test(.long) func namesMayUnfoldToMoreThanOneValueMay() throws {
-        // A byte, and references to the one before it: 264 bytes each.
+    /// The decompression limit applies to each key name separately, so many large names are not corruption.
+    @Test(.long) func decompressionLimitAppliesPerKeyName() throws {
+        // One literal byte, then back references of 264 bytes each.
         let references = (60 << 20) / 264
         let packed: [UInt8] = [0, 0x61] + [[UInt8]](repeating: [0xE0, 0xFF, 0], count: references).flatMap { $0 }
         func length(_ value: Int) -> [UInt8] { [0x80] + withUnsafeBytes(of: UInt32(value).bigEndian) { Array($0) } }
@@ -204,26 +204,26 @@ import Testing
             var reader = try RDBFileReader(view)
             for _ in 0..<9 {
                 guard case .key(let key) = try reader.next() else {
-                    Issue.record("it is a key")
+                    Issue.record("expected a key")
                     return
                 }
                 #expect(key.name.count == 1 + 264 * references)
             }
             guard case .end = try reader.next() else {
-                Issue.record("it is the end")
+                Issue.record("expected the end of the file")
                 return
             }
         }
     }
 
-    /// A small value that stands for a large one is known by what it stands for.
-    @Test func whatAValueUnfoldsToIsKnownBeforeItIsRead() throws {
+    /// A compressed value reports its decompressed size.
+    @Test func decompressedSizeIsKnownBeforeDecoding() throws {
         let value: [UInt8] = [1, 0xC3, 5, 0x41, 0x09, 0, 0x61, 0xE0, 0xFF, 0]
         let file = RDBFileTests.file("REDIS0009", [RDBFileTests.key(1, "l", value)])
         try file.withView { view in
             var reader = try RDBFileReader(view)
             guard case .key(let key) = try reader.next() else {
-                Issue.record("it is a key")
+                Issue.record("expected a key")
                 return
             }
             #expect(key.value.count == 10 && key.unfoldedBytes == 10 - 5 + 265)
@@ -232,7 +232,7 @@ import Testing
 
     // MARK: hashes
 
-    @Test func deadlinesOfFieldsComeInAllForms() throws {
+    @Test func fieldTTLsAreReadInEveryEncoding() throws {
         typealias Files = RDBFileTests
         let deadline: Int64 = 1_700_000_100_000
         let pair = Files.text("a") + Files.text("1")
@@ -257,15 +257,15 @@ import Testing
         for key in ["candidate", "packedcandidate", "large", "small", "valkey"] {
             expect(machine, [("HPEXPIRETIME \(key) FIELDS 2 a b", "*2|:\(deadline)|:-1"), ("HMGET \(key) a b", "*2|$1|1|$1|2")])
         }
-        // Valkey knows no last deadline; here it is the last that there is. And what is due is gone.
+        // Valkey has no maximum expiry time, so it is clamped to ours. Expired fields are dropped.
         let late = Files.key(22, "late", [1] + pair + Files.integer(.max))
         let due = Files.key(22, "due", [1] + pair + Files.integer(5))
         try load(Files.file("VALKEY080", [late, due]), into: machine)
         expect(machine, [("HPEXPIRETIME late FIELDS 1 a", "*1|:70368744177663"), ("EXISTS due", ":0")])
     }
 
-    /// Redis 8.10 keeps the names of fields once for many hashes.
-    @Test func namesOfFieldsMayStandElsewhere() throws {
+    /// Redis 8.10 stores field names once, in a template that many hashes share.
+    @Test func hashTemplatesAreRead() throws {
         typealias Files = RDBFileTests
         // The number of the template, then the values 7 and "x".
         let packed: [UInt8] = [14, 0, 0, 0, 3, 0, 5, 1, 7, 1, 0x81, 0x78, 2, 0xFF]
@@ -287,7 +287,7 @@ import Testing
         #expect(
             error(Files.file("REDIS0015", [Files.key(32, "k", [5, 0])])) == .damaged(.invalidTemplate, offset: 13, key: [0x6B]))
         #expect(error(Files.file("REDIS0015", [[242, 1, 0]])) == .damaged(.invalidTemplate, offset: 12))
-        // In payloads the names come with the values, as a listpack or one by one.
+        // In DUMP payloads the names are stored with the values, as a listpack or one by one.
         let listed: [UInt8] = [14, 0, 0, 0, 2, 0, 0x81, 0x61, 2, 0x82, 0x62, 0x63, 3, 0xFF]
         for (body, reply) in [
             ([31, 0, UInt8(listed.count)] + listed + [1, 0x31, 1, 0x32], "*4|$1|a|$1|1|$2|bc|$1|2"),
@@ -302,15 +302,15 @@ import Testing
         }
     }
 
-    /// Members of sets have no deadlines here: those that are not due come without.
-    @Test func setsWhoseMembersHaveDeadlinesAreTaken() throws {
+    /// Coracle has no TTLs on set members. Members that have not expired are imported without one.
+    @Test func setsWithMemberTTLsAreImported() throws {
         typealias Files = RDBFileTests
         let soonest: Int64 = 1_700_000_000_000
-        // "a" and its deadline, "b" and none.
+        // "a" with an expiry time, "b" without.
         let packed: [UInt8] =
             [25, 0, 0, 0, 4, 0, 0x81, 0x61, 2, 0xF4] + Files.integer(soonest) + [9, 0x81, 0x62, 2, 0, 1, 0xFF]
         let small = Files.key(34, "small", Files.integer(soonest) + [UInt8(packed.count)] + packed)
-        // "c" at the soonest, "d" a second later, "7" never.
+        // "c" expires at the earliest time, "d" a second later, and "7" never.
         let large = Files.key(35, "large", Files.integer(soonest) + [3, 1, 1, 0x63, 0x43, 0xE9, 1, 0x64, 0, 0xC0, 7])
         let file = Files.file("REDIS0017", [[241], small, large, Files.string("k", "v")])
         let rows: [(now: Int64, small: String, large: String)] = [
@@ -322,20 +322,21 @@ import Testing
             try load(file, into: machine, now: now)
             expect(machine, [("SORT small ALPHA", small), ("SORT large ALPHA", large), ("GET k", "$1|v")])
         }
-        // Where nothing is left the key is due.
+        // If all members have expired, so has the key.
         try Files.file("REDIS0017", [Files.key(35, "k", Files.integer(5) + [1, 1, 1, 0x61])]).withView { view in
             var reader = try RDBFileReader(view)
             reader.now = 6
             guard case .key(let key) = try reader.next() else {
-                Issue.record("it is a key")
+                Issue.record("expected a key")
                 return
             }
             #expect(key.attributes.deadline == 5 && key.type == .set && key.value.array == [0])
         }
     }
 
-    /// An element at whose length the length behind it gets one more digit, with it, and without it as Redis 8.8 and 8.10 have it.
-    @Test func listpacksMayHaveTheShorterLengthBehindAnEntry() throws {
+    /// At this element size the backward length needs one more byte. Redis 8.8 and 8.10 omit that byte, so both forms are
+    /// accepted.
+    @Test func shortListpackBackwardLengthIsAccepted() throws {
         typealias Files = RDBFileTests
         let text = [UInt8](repeating: 0x78, count: 16_378)
         for back: [UInt8] in [[0, 0xFF, 0xFF], [0x7F, 0xFF]] {
@@ -363,7 +364,7 @@ import Testing
         [1, 16] + id(1, 0) + [UInt8(node.count)] + node + [length, 2, 0] + added
     }
 
-    @Test func theLengthBesideAStreamIsNotBelieved() throws {
+    @Test func storedStreamLengthIsNotTrusted() throws {
         typealias Files = RDBFileTests
         for length: UInt8 in [0, 1, 2, 3, 60] {
             let machine = TestMachine()
@@ -385,7 +386,7 @@ import Testing
         }
     }
 
-    /// Redis 8.6 keeps what producers have sent, 8.8 what consumers gave back.
+    /// Redis 8.6 stores the ids that producers sent, and 8.8 the entries that consumers released.
     @Test func streamsOfRedis8AreRead() throws {
         typealias Files = RDBFileTests
         let time = Files.integer(1_699_999_999_000)
@@ -410,7 +411,7 @@ import Testing
                 ("XPENDING eight g - + 9", "*2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$0||:1000|:3"), ("GET k", "$1|v"),
                 ("XAUTOCLAIM eight g bob 0 2 JUSTID", "*3|$3|0-0|*1|$3|2-0|*0"),
             ])
-        // What was given back is pending, and nobody else's.
+        // A released entry must be pending and must not belong to a consumer.
         for released in [[1] + Files.id(1, 0), [1] + Files.id(9, 0), [0]] {
             let payload = ByteBuffer()
             payload.append([27] + head + pending + ann + released + sent)
@@ -420,8 +421,8 @@ import Testing
         }
     }
 
-    /// What has no like here is passed over whole, so that the rest can be read.
-    @Test func valuesThatCanNotBeTakenArePassedOver() throws {
+    /// An unsupported value is skipped entirely, so that the rest of the file can be read.
+    @Test func unsupportedValuesAreSkipped() throws {
         typealias Files = RDBFileTests
         let array: [UInt8] = [4, 1, 7, 0, 0, 1, 0x61, 1, 1] + Files.integer(5) + [2, 2] + Files.integer(0) + [9, 3, 1, 0x62]
         let schedule = Files.text("return 1") + Files.integer(5) + Files.integer(6) + [1] + Files.text("k") + [0]
@@ -435,7 +436,7 @@ import Testing
             try file.withView { view in
                 var reader = try RDBFileReader(view)
                 guard case .key(let first) = try reader.next(), case .key(let second) = try reader.next() else {
-                    Issue.record("there are two keys")
+                    Issue.record("expected two keys")
                     return
                 }
                 #expect(first.type.valueType == nil && second.name.text == "k", "\(head)")

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Database
 
-/// Values that are too large for one RESTORE come as commands.
+/// Values that are too large for one RESTORE are rebuilt with commands.
 @Suite struct RDBRebuildTests {
-    /// The words of the commands in a buffer, which have a form that is simple to read.
+    /// Parses the commands in a buffer into their arguments.
     private func commands(_ buffer: ByteBuffer) -> [[[UInt8]]] {
         var rest = buffer.view.array[...]
         func number() -> Int {
@@ -26,7 +26,7 @@ import Testing
         return commands
     }
 
-    @Test(arguments: [false, true]) func aStreamComesWithAllThatOthersSeeOfIt(isEmptied: Bool) throws {
+    @Test(arguments: [false, true]) func rebuiltStreamKeepsAllVisibleState(isEmptied: Bool) throws {
         let machine = TestMachine()
         for number in 1...250 { machine.run("xadd s \(number)-5 name \(number) text value:\(number)") }
         machine.run("xadd s 251-1 other long \"\" \"\"")
@@ -40,7 +40,7 @@ import Testing
         machine.run("xclaim s g bob 0 20-5 21-5 retrycount 9")
         if isEmptied { machine.run("xtrim s maxlen 0") }
         guard let stream = Array("s".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
-            Issue.record("there is a stream")
+            Issue.record("expected a stream")
             return
         }
         let buffer = ByteBuffer()
@@ -58,7 +58,7 @@ import Testing
             "xrange KEY - +", "xinfo groups KEY", "xpending KEY g", "xpending KEY g - + 1000", "xpending KEY g - + 1000 bob",
             "xlen KEY",
         ]
-        // What is pending and no longer there is given to nobody again, and does not come along.
+        // Pending entries that were deleted are never delivered again, so they are not rebuilt.
         for command in asked where !isEmptied || !command.hasPrefix("xpending") && !command.hasPrefix("xinfo") {
             let replies = ["s", "copy"].map { machine.run(command.replacing("KEY", with: $0)) }
             #expect(replies[0] == replies[1], "\(command)")
@@ -72,19 +72,19 @@ import Testing
         #expect(facts[0] == facts[1])
     }
 
-    /// Pieces of four megabytes, and of as many arguments as are read at once.
+    /// Each command has at most 4 MB and a limited number of arguments.
     @Test(arguments: [
         ("rpush", "lrange KEY 0 -1", 1), ("sadd", "scard KEY", 1), ("zadd", "zrange KEY 0 -1 withscores", 2),
         ("hset", "hlen KEY", 2),
     ])
-    func collectionsComeInPieces(maker: String, question: String, each: Int) throws {
+    func largeCollectionsAreSplitIntoSeveralCommands(maker: String, question: String, each: Int) throws {
         let machine = TestMachine()
         let words = (0..<20_000).flatMap {
             each == 1 ? ["e\($0)"] : maker == "zadd" ? ["\($0)", "m\($0)"] : ["f\($0)", "v\($0)"]
         }
         machine.run([maker, "k"] + words)
         guard let value = Array("k".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
-            Issue.record("there is a value")
+            Issue.record("expected a value")
             return
         }
         let buffer = ByteBuffer()

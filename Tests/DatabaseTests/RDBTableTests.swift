@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Large sets and hashes that are built from sorted hashes, and listpacks that are taken over as they are.
+/// Bulk loading of large sets and hashes from sorted hash values, and listpacks that are adopted without decoding.
 @Suite struct RDBTableTests {
     private static let seed: UInt64 = 17
 
@@ -32,7 +32,7 @@ import Testing
         tree._checkInvariants()
         let isSame = content(tree.root) == expected
         #expect(tree.count == count && isSame)
-        // It goes on as any other tree.
+        // The result supports updates like any other tree.
         for step in 0..<2000 {
             let key = random.next(below: UInt64(count) * 2)
             Array("member-\(key)".utf8).withView { member in
@@ -43,8 +43,8 @@ import Testing
         tree.root.release()
     }
 
-    /// What is given up half-way leaves nothing behind (the leak check of the test run sees it).
-    @Test func whatIsGivenUpIsFreed() {
+    /// A builder that is discarded half-way leaks nothing (the leak check of the test run would report it).
+    @Test func discardedBuilderFreesItsPages() {
         for count in [0, 1, 5000] {
             var builder = KeyedTreeBuilder(hasValues: true)
             let long = [UInt8](repeating: 1, count: 400)
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func placesAreSorted() {
+    @Test func positionsAreSortedByHash() {
         var random = RandomGenerator(seed: 3)
         func check(_ hashes: [UInt64], _ note: String) {
             let places = SortedPlaces(hashes.enumerated().map { SortedPlaces.Place(hash: $1, offset: $0) })
@@ -66,8 +66,8 @@ import Testing
         }
         for count in [0, 1, 2, 3, 17, 1000, 20_000] {
             check((0..<count).map { _ in random.next() }, "spread evenly, \(count)")
-            check((0..<count).map { _ in random.next(below: 100) }, "in one place, \(count)")
-            check((0..<count).map { UInt64(count - $0) }, "in one place the wrong way round, \(count)")
+            check((0..<count).map { _ in random.next(below: 100) }, "clustered, \(count)")
+            check((0..<count).map { UInt64(count - $0) }, "clustered and reversed, \(count)")
             check([UInt64](repeating: 5, count: count), "equal, \(count)")
         }
     }
@@ -86,7 +86,7 @@ import Testing
     private func pairs(_ count: Int) -> [([UInt8], [UInt8])] {
         var random = RandomGenerator(seed: UInt64(count))
         return (0..<count).map { index in
-            // Texts, integers, what is compressed, and what has a page of its own.
+            // Strings, integers, compressed strings, and strings that need their own page.
             let field =
                 index % 3 == 0 ? "\(index)" : index % 50 == 1 ? String(repeating: "f\(index)", count: 60) : "field\(index)"
             let value = index % 4 == 0 ? "\(random.next() % 5000)" : index % 7 == 0 ? String(repeating: "y", count: 700) : "value"
@@ -103,7 +103,7 @@ import Testing
     }
 
     @Test(arguments: [1, 10, 700, 5000], [1, 64, 1 << 20])
-    func aTableIsWhatAddingOneByOneMakes(_ count: Int, _ batchMax: Int) throws {
+    func bulkLoadEqualsInsertingOneByOne(_ count: Int, _ batchMax: Int) throws {
         let pairs = pairs(count)
         let hash = HashValue()
         hash.prepare(forBytes: .max, seed: RDBTableTests.seed, limits: CollectionLimits())
@@ -118,13 +118,13 @@ import Testing
         let isSame = content(root) == content(hash.page)
         #expect(isSame)
         #expect(made.digest(seed: 1) == hash.digest(seed: 1))
-        // What is left of it can be changed as ever.
+        // The loaded table can be modified as usual.
         for (field, _) in pairs.prefix(300) { #expect(field.withView { made.remove($0, seed: RDBTableTests.seed) }) }
         made._checkInvariants()
     }
 
     @Test(arguments: [1, 64, 1 << 20])
-    func whatComesTwiceIsRefused(_ batchMax: Int) {
+    func duplicateFieldsAreRejected(_ batchMax: Int) {
         let good = pairs(900)
         for (first, second) in [(0, 1), (0, 899), (3, 500), (898, 899), (63, 64)] {
             for hasOtherValue in [false, true] {
@@ -140,7 +140,7 @@ import Testing
     }
 
     @Test(.long, arguments: [50, 1 << 20])
-    func whatIsCutOffOrDamagedIsRefused(_ batchMax: Int) {
+    func truncatedOrCorruptInputIsRejected(_ batchMax: Int) {
         let whole = body(pairs(300))
         for length in stride(from: 0, to: whole.count, by: 7) {
             #expect(throws: RDBError.self) { _ = try load(Array(whole.prefix(length)), 300, batchMax: batchMax) }
@@ -183,7 +183,7 @@ import Testing
         } catch { return .failure(error) }
     }
 
-    @Test func doubledElementsOfListpacksAreRefused() {
+    @Test func duplicateListpackElementsAreRejected() {
         for count in [2, 3, 60, 120] {
             let words = (0..<count).map { $0 % 5 == 0 ? [UInt8($0)] : word("m\($0)") }
             for (first, second) in [(0, 1), (0, count - 1), (count / 2, count - 1)] where first != second {
@@ -194,7 +194,7 @@ import Testing
                 let scores = bad.enumerated().flatMap { [$1, [UInt8($0)]] }
                 for (type, entries) in [(UInt8(20), bad), (16, fields), (17, scores), (17, bad.flatMap { [$0, ones] })] {
                     guard case .failure(let error) = restored(type, listpack(entries)) else {
-                        Issue.record("a doubled element of \(type) is refused")
+                        Issue.record("a duplicate element in type \(type) must be rejected")
                         continue
                     }
                     #expect(error == .duplicate)
@@ -202,13 +202,13 @@ import Testing
             }
             for (type, entries) in [(UInt8(20), words), (16, words.flatMap { [$0, word("v")] })] {
                 guard case .success(let value) = restored(type, listpack(entries)) else {
-                    Issue.record("elements that differ are taken")
+                    Issue.record("distinct elements must be accepted")
                     continue
                 }
                 #expect(value.count == count)
             }
         }
-        // The same integer in two forms is the same element.
+        // The same integer in two encodings is a duplicate.
         for (first, second) in [
             ([UInt8(5)], word("5")), ([5], [0xF1, 5, 0]), ([0xC1, 0x00], word("256")), (word("-1"), [0xDF, 0xFF]),
         ] {
@@ -221,8 +221,8 @@ import Testing
         }
     }
 
-    /// Whatever the bytes are: where they are taken over at once, reading them element by element gives the same value, and no error.
-    @Test func whatIsTakenOverIsWhatElementsMake() {
+    /// If a listpack is adopted as is, decoding it element by element must succeed and give the same value.
+    @Test func adoptedListpackEqualsItsDecodedElements() {
         var random = RandomGenerator(seed: 99)
         let entries: [[[UInt8]]] = [
             (0..<40).flatMap { [word("field\($0)"), $0 % 3 == 0 ? [UInt8($0)] : word("värde\($0)")] },
@@ -250,7 +250,7 @@ import Testing
                     taken += 1
                     list._checkInvariants()
                     guard var reader = try? ListpackReader(view) else {
-                        Issue.record("what is taken over is sound: \(type) \(bytes)")
+                        Issue.record("an adopted listpack must be valid: \(type) \(bytes)")
                         return
                     }
                     #expect(reader.remaining == list.count)

@@ -1,13 +1,13 @@
 import Base
 
-/// Random commands of all families on few keys, for tests in which much must happen to the same keys.
+/// Generates random commands of all families on a few keys, so that many commands hit the same key.
 struct RandomCommands {
     var random: RandomGenerator
-    /// How often a database is flushed or swapped, in so many commands.
+    /// One in this many commands flushes or swaps a database.
     var flushes = 300
-    /// One value of so many has tens or hundreds of kilobytes; 0 for none.
+    /// One in this many values has tens or hundreds of kilobytes; 0 for none.
     var longEvery = 25
-    /// Keys of each type.
+    /// The number of keys of each type.
     var keys = 12
 
     init(seed: UInt64) { random = RandomGenerator(seed: seed) }
@@ -47,7 +47,7 @@ struct RandomCommands {
     private mutating func id() -> String { "\(below(400))-\(below(3))" }
     private mutating func milliseconds() -> String { pick(["1", "20", "500", "100000", "\(1 + below(3000))"]) }
 
-    /// A command, and the database that it is for.
+    /// Returns a command and its database.
     mutating func next() -> (database: Int, words: [String]) {
         let database = chance(4) ? 1 + below(2) : 0
         if chance(flushes) { return (database, [pick(["FLUSHDB", "FLUSHALL"])]) }
@@ -136,7 +136,7 @@ struct RandomCommands {
         case 4: return ["SPOP", key] + (chance(2) ? ["\(1 + below(10))"] : [])
         case 5: return ["SMOVE", key, self.key("t"), element()]
         case 6: return [pick(["SUNIONSTORE", "SDIFFSTORE", "SINTERSTORE"]), self.key("t"), key, self.key("t")]
-        // Converted, but nothing is added.
+        // Converts the set's encoding without adding members.
         default: return ["SADD", key] + [String](repeating: element(), count: 140)
         }
     }

@@ -5,15 +5,15 @@ import RESP
 import Testing
 
 @Suite struct ScanTests {
-    /// One step; the cursor to go on with, and the keys.
+    /// Runs one SCAN call, and returns the next cursor and the keys.
     func step(_ machine: TestMachine, _ cursor: String, count: Int) -> (cursor: String, keys: [String]) {
         let parts = machine.run(["SCAN", cursor, "COUNT", "\(count)"]).split(separator: "\r\n").map(String.init)
         return (parts[2], stride(from: 5, to: parts.count, by: 2).map { parts[$0] })
     }
 
-    /// Redis's promise: what is there from the first step to the last is returned, while the table grows and shrinks.
+    /// Redis's guarantee: a key that exists throughout the scan is returned, even if the table grows and shrinks.
     @Test(.long, arguments: [1, 2, 3, 4] as [UInt64])
-    func everyLastingKeyIsReturned(seed: UInt64) {
+    func everyKeyPresentThroughoutIsReturned(seed: UInt64) {
         let machine = TestMachine(seed: seed)
         var random = RandomGenerator(seed: seed)
         let lasting = (0..<700).map { "lasting:\($0)" }
@@ -37,12 +37,12 @@ import Testing
         } while cursor != "0"
         let found = Set(seen)
         for key in lasting { #expect(found.contains(key)) }
-        #expect(seen.filter { $0.hasPrefix("lasting") }.count == lasting.count, "a key that stays is returned once")
+        #expect(seen.filter { $0.hasPrefix("lasting") }.count == lasting.count, "a key that exists throughout is returned once")
         machine.checkInvariants()
     }
 
     /// A cursor means the same on a node whose table has another layout.
-    @Test func aCursorIsGoodOnAnotherLayout() {
+    @Test func cursorIsValidOnAnotherTableLayout() {
         let small = TestMachine(seed: 3)
         let large = TestMachine(seed: 3)
         for number in 0..<20_000 { large.run(["SET", "passing:\(number)", "v"]) }
@@ -78,7 +78,7 @@ import Testing
         } while cursor != "0"
     }
 
-    @Test func optionsFilterAndErrorsAreRedis() {
+    @Test func optionsAndErrorsMatchRedis() {
         let machine = TestMachine()
         machine.run("MSET a 1 b 2 ab 3")
         expect(

@@ -15,30 +15,30 @@ import Testing
         }
         #expect(apply(first: 1, count: 3) == [1, 2, 3])
         #expect(apply(first: 1, count: 3) == [], "repeated")
-        #expect(apply(first: 2, count: 4) == [4, 5], "what is new behind what is repeated")
-        #expect(apply(first: 7, count: 2) == [], "early: 6 is missing")
+        #expect(apply(first: 2, count: 4) == [4, 5], "only the new items after the duplicates are executed")
+        #expect(apply(first: 7, count: 2) == [], "out of order: 6 is missing")
         #expect(apply(first: 6, count: 2) == [6, 7])
         #expect(machine.run("GET n") == "$1\r\n7\r\n")
         #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 7)
         #expect(machine.machine.lastApplied(of: NodeID(3)) == nil)
     }
 
-    @Test func aNewerRunReplacesTheOlder() {
+    @Test func newerIncarnationReplacesTheOlder() {
         let machine = TestMachine()
         func apply(_ incarnation: UInt64, first: UInt64, count: Int) -> [UInt64] {
             machine.apply(
                 machine.payload([machine.segment(increments(count), first: first, owner: 2, incarnation: incarnation)]))
         }
         #expect(apply(1, first: 1, count: 2) == [1, 2])
-        #expect(apply(3, first: 2, count: 1) == [], "a run begins with its first number")
+        #expect(apply(3, first: 2, count: 1) == [], "an incarnation must start at number 1")
         #expect(machine.machine.lastApplied(of: NodeID(2))?.incarnation == Incarnation(3))
         #expect(machine.machine.lastApplied(of: NodeID(2))?.number == 0)
-        #expect(apply(1, first: 3, count: 5) == [], "the older run is over")
+        #expect(apply(1, first: 3, count: 5) == [], "the older incarnation has ended")
         #expect(apply(3, first: 1, count: 2) == [1, 2])
         #expect(machine.run("GET n") == "$1\r\n4\r\n")
     }
 
-    @Test func runsOfSeveralNodesShareAnEntry() {
+    @Test func batchesOfSeveralNodesShareAnEntry() {
         let machine = TestMachine()
         let payload = machine.payload([
             machine.segment(increments(2), first: 1, owner: 3), machine.segment([], first: 1, owner: 4),
@@ -57,14 +57,14 @@ import Testing
         #expect(machine.machine.time == before)
     }
 
-    @Test func emptyEntriesCount() {
+    @Test func emptyEntriesAdvanceTheAppliedIndex() {
         let machine = TestMachine()
         machine.machine.applyEmpty(index: LogIndex(1), term: Term(1))
         machine.tick()
         #expect(machine.machine.appliedIndex == LogIndex(2))
     }
 
-    @Test func aCommandThatIsUnknownInTheLogIsAnError() {
+    @Test func unknownCommandInTheLogRepliesWithAnError() {
         let machine = TestMachine()
         let output = ByteBuffer()
         let words: [[UInt8]] = [Array("NEWER".utf8), Array("x".utf8)]
@@ -74,7 +74,7 @@ import Testing
 }
 
 @Suite struct CommandBatchTests {
-    @Test func anySegmentThatIsCutOrLongerIsRefused() {
+    @Test func truncatedOrOverlongSegmentIsRejected() {
         let machine = TestMachine()
         let items: [(database: Int, words: [[UInt8]])] = [
             (0, [Array("SET".utf8), Array("key".utf8), [UInt8](repeating: 7, count: 300)]), (15, [Array("PING".utf8)]),
@@ -85,7 +85,7 @@ import Testing
         #expect(!(segment + [0]).withView { CommandBatch.validateBatch($0) })
     }
 
-    @Test func damagedSegmentsNeverTrap() {
+    @Test func corruptSegmentsNeverTrap() {
         let machine = TestMachine()
         let segment = machine.segment([(3, [Array("SET".utf8), Array("key".utf8), Array("value".utf8)])], first: 1)
         var random = RandomGenerator(seed: 1)
@@ -98,7 +98,7 @@ import Testing
         }
     }
 
-    @Test func theFormatIsWrittenDown() {
+    @Test func encodingMatchesTheExpectedBytes() {
         let buffer = ByteBuffer()
         CommandBatch.beginPayload(time: WallTime(microseconds: 1), seed: 2, to: buffer)
         withArguments([Array("GET".utf8), Array("k".utf8)]) { arguments in

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct SetCommandTests {
-    @Test func membersComeAndGo() {
+    @Test func membersAreAddedAndRemoved() {
         let machine = TestMachine()
         expect(
             machine,
@@ -43,7 +43,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -134,7 +134,7 @@ import Testing
             ])
     }
 
-    @Test func scanReturnsWhatMatches() {
+    @Test func sscanReturnsMatchingMembers() {
         let machine = TestMachine()
         expect(
             machine,

@@ -6,7 +6,7 @@ import Testing
 // The replies in these tables are those of redis-server 7.0.15.
 @Suite struct SortCommandTests {
     /// Without STORE nothing goes through the log: any node answers from its own state.
-    @Test func whatStoresNothingIsRead() {
+    @Test func commandsWithoutStoreAreReads() {
         let machine = TestMachine()
         machine.run("rpush l 2 1")
         machine.run("geoadd g 13.3 38.1 a")
@@ -15,12 +15,12 @@ import Testing
             machine,
             [("sort l", "*2|$1|1|$1|2"), ("georadius g 13.3 38.1 1 km", "*1|$1|a"), ("georadiusbymember g a 1 km", "*1|$1|a")])
         expect(machine, [("sort l store", "-ERR syntax error"), ("sort l limit 0", "-ERR syntax error")])
-        #expect(machine.log.count == entries + 1, "a word that stores makes a write")
+        #expect(machine.log.count == entries + 1, "a STORE argument makes the command a write")
         expect(machine, [("sort l STORE d", ":2"), ("georadius g 13.3 38.1 1 km storedist z", ":1"), ("exists d z", ":2")])
         #expect(machine.log.count == entries + 3)
     }
 
-    @Test func numbersAndTextsAreSorted() {
+    @Test func sortsNumericallyAndAlphabetically() {
         let machine = TestMachine()
         expect(
             machine,
@@ -57,14 +57,14 @@ import Testing
             ])
     }
 
-    @Test func otherKeysGiveTheWeights() {
+    @Test func sortByUsesOtherKeysAsWeights() {
         let machine = TestMachine()
         expect(
             machine,
             [
                 ("RPUSH l a b c d", ":4"),
                 ("MSET w_a 3 w_b 1 w_d 2 v_a one v_c three", "+OK"),
-                // What has no weight counts as 0.
+                // A missing weight counts as 0.
                 ("SORT l BY w_*", "*4|$1|c|$1|b|$1|d|$1|a"),
                 ("SORT l BY w_* GET # GET v_* GET fixed", "*12|$1|c|$5|three|$-1|$1|b|$-1|$-1|$1|d|$-1|$-1|$1|a|$3|one|$-1"),
                 ("SORT l BY v_* ALPHA", "*4|$1|b|$1|d|$1|a|$1|c"),
@@ -73,9 +73,9 @@ import Testing
                 ("HSET h_b rank 9", ":1"),
                 ("HSET h_c rank 1", ":1"),
                 ("SORT l BY h_*->rank GET h_*->rank", "*4|$-1|$1|1|$1|2|$1|9"),
-                // Equal weights: by the elements themselves.
+                // Elements with equal weights are compared directly.
                 ("SORT l BY none_* DESC", "*4|$1|d|$1|c|$1|b|$1|a"),
-                // A key of another type is no weight.
+                // A key of another type counts as a missing weight.
                 ("SORT l BY h_*", "*4|$1|a|$1|b|$1|c|$1|d"),
                 ("SORT l BY w_*->rank", "*4|$1|a|$1|b|$1|c|$1|d"),
                 ("SET w_a x", "+OK"),
@@ -85,7 +85,7 @@ import Testing
             ])
     }
 
-    @Test func theOrderIsKeptWithoutSorting() {
+    @Test func nosortKeepsTheOrder() {
         let machine = TestMachine()
         expect(
             machine,
@@ -101,7 +101,7 @@ import Testing
                 ("SORT z BY nosort LIMIT 2 5", "*1|$1|w"),
                 ("SORT z ALPHA", "*3|$1|w|$1|x|$1|y"),
                 ("SADD s c a b", ":3"),
-                // A set's order is nobody's business: what is stored is sorted.
+                // A set's order is unspecified, so STORE sorts it.
                 ("SORT s BY nosort STORE out", ":3"),
                 ("LRANGE out 0 -1", "*3|$1|a|$1|b|$1|c"),
                 ("SORT s BY nosort DESC STORE out", ":3"),
@@ -130,7 +130,7 @@ import Testing
             ])
     }
 
-    @Test func numbersAreReadAsCReadsThem() {
+    @Test func numbersAreParsedAsInC() {
         let machine = TestMachine()
         func sorted(_ elements: [String]) -> String {
             machine.run(["DEL", "l"])
@@ -145,7 +145,7 @@ import Testing
         }
     }
 
-    @Test func aThousandElementsComeInOneOrder() {
+    @Test func largeListAndSetSortIdentically() {
         let machine = TestMachine()
         let elements = (0..<1000).map { String(($0 * 7919) % 1009) }
         machine.run(["RPUSH", "l"] + elements)

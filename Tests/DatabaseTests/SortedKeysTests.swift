@@ -4,8 +4,8 @@ import Testing
 @testable import Database
 
 @Suite struct SortedKeysTests {
-    /// Keys as hashes lie, as scores lie, as nobody would want them to lie: the count is that of a look at every key.
-    @Test(arguments: 0..<8) func theCountIsThatOfAWalk(_ spread: Int) {
+    /// With hash-like, score-like and worst-case key distributions, the count equals that of a linear scan.
+    @Test(arguments: 0..<8) func countMatchesALinearScan(_ spread: Int) {
         var random = RandomGenerator(seed: UInt64(spread) + 1)
         for round in 0..<60 {
             let count = random.index(below: round < 20 ? 4 : 150)

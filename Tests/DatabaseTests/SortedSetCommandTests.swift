@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct SortedSetCommandTests {
     @Test func membersHaveScores() {
         let machine = TestMachine()
@@ -36,7 +36,7 @@ import Testing
             ])
     }
 
-    @Test func optionsOfZADD() {
+    @Test func zaddHonoursItsOptions() {
         let machine = TestMachine()
         expect(
             machine,
@@ -72,7 +72,7 @@ import Testing
             ])
     }
 
-    @Test func rangesOfRanksScoresAndMembers() {
+    @Test func rangesSelectByRankScoreAndLex() {
         let machine = TestMachine()
         expect(
             machine,
@@ -119,7 +119,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -221,7 +221,7 @@ import Testing
                 ("zunion 2 a b aggregate max withscores", "*8|$1|x|$1|1|$1|y|$2|10|$1|z|$2|20|$1|w|$2|30"),
                 ("zunion 2 a s withscores", "*8|$1|w|$1|1|$1|x|$1|2|$1|y|$1|2|$1|z|$1|3"),
                 ("zinter 2 a b withscores", "*4|$1|y|$2|12|$1|z|$2|23"),
-                // Zero times infinity takes the sum with it, except where it is the first.
+                // Zero times infinity makes an intersection's sum 0, unless it is the first term.
                 ("zadd nan1 -60 m", ":1"), ("zadd nan2 0 m", ":1"),
                 ("zinter 2 nan1 nan2 weights 1 inf withscores", "*2|$1|m|$1|0"),
                 ("zinter 2 nan2 nan1 weights inf 1 withscores", "*2|$1|m|$3|-60"),
@@ -294,8 +294,8 @@ import Testing
             ])
     }
 
-    /// Removing one member by a range that only it can be in removes what counting in that range counts, whatever the scores are.
-    @Test func aRangeOfOneMemberRemovesWhatItCounts() {
+    /// For a range of a single member, ZREMRANGEBYLEX removes as many members as ZLEXCOUNT counts, whatever the scores.
+    @Test func zremrangebylexAgreesWithZlexcountForOneMember() {
         for scores in [1, 2, 300] {
             let machine = TestMachine()
             for number in 0..<300 { machine.run("zadd z \(number * 7 % scores) m\(number)") }

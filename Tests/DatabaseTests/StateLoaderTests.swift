@@ -4,7 +4,7 @@ import Database
 import Testing
 
 struct StateLoaderTests {
-    /// A small state with every type and form, recorded.
+    /// Encodes a small state with every type and encoding.
     static func recorded() throws -> (bytes: [UInt8], machine: TestMachine) {
         let machine = TestMachine(seed: 5)
         for command in [
@@ -28,7 +28,7 @@ struct StateLoaderTests {
         return output.view.array
     }
 
-    /// What loading bytes in pieces of a size leads to.
+    /// Loads the bytes in chunks of the given size.
     static func load(_ bytes: [UInt8], piece: Int = .max) -> Result<StateMachine, StateFormatError> {
         bytes.withView { view in
             let loader = StateLoader()
@@ -46,16 +46,16 @@ struct StateLoaderTests {
         }
     }
 
-    @Test func everySizeOfPiecesWillDo() throws {
+    @Test func stateLoadsWithAnyChunkSize() throws {
         let (bytes, machine) = try StateLoaderTests.recorded()
         for piece in [1, 2, 3, 7, 64, 1000] {
             let loaded = try StateLoaderTests.load(bytes, piece: piece).get()
             #expect(loaded.digest() == machine.machine.digest())
-            #expect(try StateLoaderTests.encoded(loaded) == bytes, "a loaded state is recorded as the one before")
+            #expect(try StateLoaderTests.encoded(loaded) == bytes, "a loaded state encodes to the same bytes")
         }
     }
 
-    /// A state that is only read, in pieces of a size: its digest.
+    /// Verifies a state in chunks of the given size without loading it, and returns its digest.
     static func read(_ bytes: [UInt8], piece: Int = .max) throws(StateFormatError) -> Digest? {
         let loader = StateLoader(keeps: false)
         var problem: StateFormatError?
@@ -68,26 +68,26 @@ struct StateLoaderTests {
                     offset += count
                 }
                 let machine = try loader.finish()
-                #expect((0..<16).allSatisfy { machine.keyCount($0) == 0 }, "nothing is kept of what is only read")
+                #expect((0..<16).allSatisfy { machine.keyCount($0) == 0 }, "verifying stores no keys")
             } catch { problem = error }
         }
         if let problem { throw problem }
         return loader.digest
     }
 
-    @Test func aStateCanBeReadWithoutBeingPutTogether() throws {
+    @Test func stateCanBeVerifiedWithoutLoading() throws {
         let (bytes, machine) = try StateLoaderTests.recorded()
         for piece in [1, 7, 100, 5000] {
             #expect(try StateLoaderTests.read(bytes, piece: piece) == machine.machine.digest())
         }
-        let large = RecordTests.large()
+        let large = StateViewTests.large()
         let recorded = try StateLoaderTests.encoded(large.machine)
         #expect(try StateLoaderTests.read(recorded, piece: 10_000) == large.machine.digest())
         #expect(try StateLoaderTests.load(recorded).get().digest() == large.machine.digest())
     }
 
-    @Test("What can be read with its digest can be loaded", arguments: 1...2)
-    func readingProvesLoading(seed: Int) throws {
+    @Test("A state that verifies against its digest also loads", arguments: 1...2)
+    func stateThatVerifiesAlsoLoads(seed: Int) throws {
         let (bytes, machine) = try StateLoaderTests.recorded()
         var random = RandomGenerator(seed: UInt64(seed) + 100)
         for _ in 0..<1500 {
@@ -98,50 +98,50 @@ struct StateLoaderTests {
         }
     }
 
-    @Test func anEmptyStateIsAState() throws {
+    @Test func emptyStateRoundTrips() throws {
         let machine = StateMachine(seed: 77)
         let loaded = try StateLoaderTests.load(try StateLoaderTests.encoded(machine)).get()
         #expect(loaded.digest() == machine.digest())
         #expect(loaded.seed == 77)
     }
 
-    @Test func everyFlippedByteIsFound() throws {
+    @Test func everyBitFlipIsDetected() throws {
         let (bytes, _) = try StateLoaderTests.recorded()
         for index in bytes.indices {
             for bit in [0, 3, 7] {
                 var damaged = bytes
                 damaged[index] ^= 1 << UInt8(bit)
                 guard case .failure(let error) = StateLoaderTests.load(damaged) else {
-                    Issue.record("byte \(index) with bit \(bit) flipped is loaded")
+                    Issue.record("the state loaded although bit \(bit) of byte \(index) was flipped")
                     continue
                 }
-                // The version has no hash: a flip that names an older one is found where that reads on.
+                // The version has no checksum. A flip to an older version is detected later in the file.
                 #expect(error.offset <= UInt64(max(index, StateFormat.prefixBytes)), "\(error.text)")
             }
         }
     }
 
-    @Test func everyCutIsFound() throws {
+    @Test func everyTruncationIsDetected() throws {
         let (bytes, _) = try StateLoaderTests.recorded()
         for count in 0..<bytes.count {
             guard case .failure(let error) = StateLoaderTests.load(Array(bytes[..<count])) else {
-                Issue.record("\(count) bytes of \(bytes.count) are loaded")
+                Issue.record("the state loaded from \(count) of \(bytes.count) bytes")
                 continue
             }
             #expect(error.reason == .truncated)
         }
         guard case .failure(let error) = StateLoaderTests.load(bytes + [0]) else {
-            Issue.record("more is loaded")
+            Issue.record("the state loaded despite a trailing byte")
             return
         }
         #expect(error.reason == .trailing)
     }
 
-    @Test func otherVersionsAndOtherFilesAreRefused() throws {
+    @Test func unknownVersionsAndForeignFilesAreRejected() throws {
         var (bytes, _) = try StateLoaderTests.recorded()
         bytes[8] = 4
         guard case .failure(let newer) = StateLoaderTests.load(bytes) else {
-            Issue.record("version 4 is loaded")
+            Issue.record("version 4 must be rejected")
             return
         }
         #expect(newer.reason == .unknownVersion(4))
@@ -153,8 +153,8 @@ struct StateLoaderTests {
         #expect(foreign.reason == .foreign)
     }
 
-    @Test("Bytes that are wrong, in blocks that are right, are an error or make the recorded state", arguments: 1...4)
-    func hostileItems(seed: Int) throws {
+    @Test("Mutated bytes in blocks with valid hashes give an error or the original state", arguments: 1...4)
+    func mutatedItemsAreRejectedOrHarmless(seed: Int) throws {
         let (bytes, machine) = try StateLoaderTests.recorded()
         var random = RandomGenerator(seed: UInt64(seed))
         let digest = machine.machine.digest()
@@ -167,8 +167,8 @@ struct StateLoaderTests {
         }
     }
 
-    @Test func hostileItemsWithTheirDigestMakeSoundStates() throws {
-        // Whoever can reckon the digest of what he made up gets a machine that works, or an error.
+    @Test func mutatedItemsWithAValidDigestLoadSafely() throws {
+        // Even if a crafted state has a matching digest, loading gives either a valid machine or an error.
         let (bytes, _) = try StateLoaderTests.recorded()
         var random = RandomGenerator(seed: 8)
         for _ in 0..<2_000 {
@@ -186,9 +186,9 @@ struct StateLoaderTests {
     }
 }
 
-/// Damage that a checksum does not show.
+/// Corruption that checksums don't detect.
 enum StateMutation {
-    /// Recorded bytes with some changes in what the blocks carry, and right hashes behind the blocks.
+    /// Mutates the content of some blocks of an encoded state, and recomputes the block hashes.
     static func mutated(_ bytes: [UInt8], _ random: inout RandomGenerator) -> [UInt8] {
         let output = ByteBuffer()
         bytes.withView { view in

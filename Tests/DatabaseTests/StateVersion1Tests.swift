@@ -3,10 +3,9 @@ import Database
 import LongTests
 import Testing
 
-/// Files of format version 1: lists that began with an element larger than a chunk lack nodes there.
+/// In format version 1, a list that began with an element larger than a chunk was written with missing tree nodes.
 struct StateVersion1Tests {
-    /// A recorded state as version 1 wrote it: the list at `key`, whose tree is `height` high, without the uppermost `missing` nodes on the way
-    /// to its first element.
+    /// Rewrites an encoded state as version 1 wrote it: each list lacks the top `missing` nodes on the path to its first element.
     private static func version1(
         _ bytes: [UInt8], of machine: TestMachine, _ lists: [(key: String, missing: Int)], blockBytes: Int
     ) throws -> [UInt8] {
@@ -19,7 +18,7 @@ struct StateVersion1Tests {
                 offset += StateFormat.blockHeaderBytes + count + StateFormat.blockTrailerBytes
             }
         }
-        // Nor did it have the keyspace of the system records, the last.
+        // Version 1 also lacked the last keyspace, which holds the system keys.
         let counts = ByteBuffer()
         for keyspace in machine.machine.execution.keyspaces { counts.append(variable: UInt64(keyspace.count)) }
         let databases = counts.view.array
@@ -55,7 +54,7 @@ struct StateVersion1Tests {
             machine.run(["RPUSH", key, String(repeating: "L", count: 8200 + random.index(below: 9000))])
             machine.run(["RPUSH", key] + shape.elements(&random))
             if random.chance(1, in: 3) { machine.run(["LSET", key, "0", "\(random.index(below: 9000))"]) }
-            // The tree of a list whose head was taken may have lost the nodes below its root.
+            // If the list's head was popped, its tree may have lost the nodes below the root.
             let missing = random.chance(1, in: 4) ? 1 : 9
             if machine.run("OBJECT ENCODING \(key)").contains("quicklist") { lists.append((key, missing)) }
             for other in 0..<random.index(below: 12) {
@@ -91,8 +90,8 @@ struct StateVersion1Tests {
         }
     }
 
-    @Test("Lists without their first nodes are whole again", .long, arguments: Shape.allCases)
-    func listsWithoutTheirFirstNodes(_ shape: Shape) throws {
+    @Test("Lists with missing first nodes are repaired", .long, arguments: Shape.allCases)
+    func missingListNodesAreRepaired(_ shape: Shape) throws {
         for seed in 1...(shape == .levels ? 6 : 30) as ClosedRange<UInt64> {
             let (machine, lists) = StateVersion1Tests.machine(shape, seed: seed)
             let bytes = try StateLoaderTests.encoded(machine.machine)
@@ -101,13 +100,13 @@ struct StateVersion1Tests {
             let loaded = try StateLoaderTests.load(old, piece: [.max, 977][Int(seed) % 2]).get()
             #expect(loaded.digest() == machine.machine.digest())
             for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
-            // What else was written is read as ever.
+            // A version 1 file without missing nodes loads as usual.
             let whole = try StateVersion1Tests.version1(bytes, of: machine, [], blockBytes: blockBytes)
             #expect(try StateLoaderTests.load(whole).get().digest() == machine.machine.digest())
         }
     }
 
-    @Test func aListThatLacksMoreIsRefused() throws {
+    @Test func furtherCorruptionIsRejectedOrHarmless() throws {
         let (machine, lists) = StateVersion1Tests.machine(.payloads, seed: 3)
         let bytes = try StateLoaderTests.encoded(machine.machine)
         let old = try StateVersion1Tests.version1(bytes, of: machine, lists, blockBytes: 1000)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct StreamCommandTests {
     @Test func entriesAreAddedInTheOrderOfTheirIDs() {
         let machine = TestMachine()
@@ -37,7 +37,7 @@ import Testing
             ])
     }
 
-    @Test func theLogsTimeNamesEntries() {
+    @Test func generatedIDsUseLogTime() {
         let machine = TestMachine()
         expect(
             machine,
@@ -51,7 +51,7 @@ import Testing
             [
                 ("xadd s * a 1", "$15|1700000000005-0"),
                 ("xadd s 1700000000009-4 a 1", "$15|1700000000009-4"),
-                // The time never goes back.
+                // IDs never decrease.
                 ("xadd s * a 1", "$15|1700000000009-5"),
                 ("xadd s 1700000000009-18446744073709551615 a 1", "$34|1700000000009-18446744073709551615"),
                 ("xadd s * a 1", "$15|1700000000010-0"),
@@ -63,7 +63,7 @@ import Testing
             ])
     }
 
-    @Test func rangesHaveEndsAndDirections() {
+    @Test func rangesHonourBoundsAndDirection() {
         let machine = TestMachine()
         for number in 1...5 { machine.run("xadd s \(number)-0 n \(number)") }
         machine.run("xadd s 5-7 n x")
@@ -105,7 +105,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsOfXADDAreRefused() {
+    @Test func invalidXaddArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -158,7 +158,7 @@ import Testing
                 ("xtrim s minid = 6-1", ":1"),
                 ("xlen s", ":4"),
                 ("xrange s - + count 1", "*1|*2|$3|7-0|*2|$1|n|$1|7"),
-                // One node alone, so nothing goes as a whole.
+                // The stream has only one node, so approximate trimming removes nothing.
                 ("xtrim s maxlen ~ 1", ":0"),
                 ("xtrim s minid ~ 9", ":0"),
                 ("xtrim s maxlen ~ 0", ":4"),
@@ -193,7 +193,7 @@ import Testing
             ])
     }
 
-    @Test func deletedEntriesAreGone() {
+    @Test func xdelRemovesEntries() {
         let machine = TestMachine()
         for number in 1...4 { machine.run("xadd s \(number) n \(number)") }
         expect(
@@ -213,7 +213,7 @@ import Testing
             ])
     }
 
-    @Test func fieldsAreAnyBytes() {
+    @Test func fieldsAreBinarySafe() {
         let machine = TestMachine()
         let words: [[UInt8]] = [
             Array("xadd".utf8), Array("s".utf8), Array("1-1".utf8), [], [0, 255, 13, 10], Array("007".utf8), [],
@@ -229,7 +229,7 @@ import Testing
         machine.checkInvariants()
     }
 
-    @Test func keysWithStreamsAreLikeOthers() {
+    @Test func genericKeyCommandsWorkOnStreams() {
         let machine = TestMachine()
         expect(
             machine,
@@ -258,7 +258,7 @@ import Testing
         expect(machine, [("xlen u", ":2"), ("del u", ":1")])
     }
 
-    @Test func watchersAreToldOfEntriesAlone() {
+    @Test func onlyEntryChangesUpdateTheKeyVersion() {
         let machine = TestMachine()
         func version() -> UInt64? {
             Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.version }

@@ -20,7 +20,7 @@ import Testing
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
     }
 
-    /// A stream with everything that there is: several nodes, tombstones, fields of their own, groups, what is pending.
+    /// A stream with every feature: several nodes, tombstones, entries with their own fields, groups and pending entries.
     private func filled() -> TestMachine {
         let machine = TestMachine()
         for number in 1...250 { machine.run("xadd s \(number)-5 name \(number) text value:\(number)") }
@@ -37,7 +37,7 @@ import Testing
         return machine
     }
 
-    @Test func aStreamComesBackAsItWas() {
+    @Test func streamRoundTrips() {
         let machine = filled()
         let payload = dump(machine)
         #expect(restore(machine, "copy", payload) == "+OK\r\n")
@@ -49,14 +49,14 @@ import Testing
             let first = machine.run(command.split(separator: " ").map { $0 == "KEY" ? old : String($0) })
             #expect(first == machine.run(command.split(separator: " ").map { $0 == "KEY" ? new : String($0) }), "\(command)")
         }
-        // It goes on as the original does: nodes begin at the same places.
+        // The copy behaves like the original, because its nodes have the same boundaries.
         for command in ["xadd KEY 300 a 1", "xtrim KEY maxlen ~ 60", "xautoclaim KEY g carol 0 - count 500 justid", "xlen KEY"] {
             let first = machine.run(command.split(separator: " ").map { $0 == "KEY" ? "s" : String($0) })
             #expect(first == machine.run(command.split(separator: " ").map { $0 == "KEY" ? "copy" : String($0) }), "\(command)")
         }
     }
 
-    @Test func anEmptyStreamComesBack() {
+    @Test func emptyStreamRoundTrips() {
         let machine = TestMachine()
         machine.run("xadd s 5 a 1")
         machine.run("xdel s 5")
@@ -66,9 +66,8 @@ import Testing
         machine.checkInvariants()
     }
 
-    /// What redis-server 7.0.15 returns for `XADD s 1-1 f v g 12`, `XADD s 2-0 f w g 300`, `XADD s 3-0 h x`, `XDEL s 2-0`,
-    /// `XGROUP CREATE s grp 0`, and reading one entry as `cons`, without compression; the time is another one.
-    @Test func theBytesAreThoseOfRedis() {
+    /// The uncompressed dump of redis-server 7.0.15 after the same commands. Only the timestamps differ.
+    @Test func dumpMatchesRedisByteForByte() {
         let machine = TestMachine()
         for command in [
             "xadd s 1-1 f v g 12", "xadd s 2-0 f w g 300", "xadd s 3-0 h x", "xdel s 2-0", "xgroup create s grp 0",
@@ -90,16 +89,16 @@ import Testing
         #expect(Array(payload.dropLast(DumpPayload.footerBytes)) == expected)
     }
 
-    /// Redis may keep a node in which everything is deleted.
-    @Test func nodesOfTombstonesAreLeftOut() {
+    /// Redis may keep a node whose entries are all deleted.
+    @Test func nodesWithOnlyTombstonesAreDropped() {
         let machine = TestMachine()
         machine.run("xadd s 1-1 f v")
         machine.run("xadd s 2-1 f v")
         machine.run("xdel s 1-1")
         var body = Array(dump(machine).dropLast(DumpPayload.footerBytes))
-        // Two elements from the front of the listpack: one alive, one deleted; then the flags of the second entry, and the length.
+        // Patches the live and deleted counts at the start of the listpack, then the second entry's flags and the stream length.
         guard let front = Optional(26), body[front] == 1, body[front + 2] == 1 else {
-            Issue.record("the listpack begins where it should")
+            Issue.record("the listpack is not at the expected offset")
             return
         }
         body[front] = 0
@@ -107,7 +106,7 @@ import Testing
         guard let second = (front..<body.count - 1).first(where: { body[$0] == 4 && body[$0 + 1] == 1 && body[$0 + 2] == 2 }),
             let end = body[second...].firstIndex(of: 0xFF)
         else {
-            Issue.record("the second entry is where it should be")
+            Issue.record("the second entry is not at the expected offset")
             return
         }
         body[second + 2] = 3
@@ -123,8 +122,8 @@ import Testing
         #expect(machine.run("xadd t 2-2 a 1") == "$3\r\n2-2\r\n")
     }
 
-    /// Whatever the bytes are, the answer is a sound stream or an error.
-    @Test(arguments: [1, 2, 3, 4]) func damageIsRefusedOrHarmless(seed: Int) {
+    /// Any bytes give either a valid stream or an error.
+    @Test(arguments: [1, 2, 3, 4]) func corruptionIsRejectedOrHarmless(seed: Int) {
         let machine = TestMachine()
         for number in 1...6 { machine.run("xadd s \(number) f \(number) g v") }
         machine.run("xadd s 7 other 1")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Database
 
-/// Replies as Redis gives them, `|` for line ends.
+/// Expected replies are those of Redis, with `|` for CRLF.
 @Suite struct StreamGroupCommandTests {
     private func machine(entries: Int) -> TestMachine {
         let machine = TestMachine()
@@ -12,7 +12,7 @@ import Testing
         return machine
     }
 
-    @Test func readingTellsWhatIsNew() {
+    @Test func xreadReturnsNewerEntries() {
         let machine = machine(entries: 3)
         expect(
             machine,
@@ -56,7 +56,7 @@ import Testing
             ])
     }
 
-    @Test func groupsAreMadeMovedAndRemoved() {
+    @Test func groupsAreCreatedRepositionedAndDestroyed() {
         let machine = machine(entries: 2)
         let needsKey =
             "-ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to "
@@ -101,7 +101,7 @@ import Testing
         #expect(machine.run("xinfo help").hasPrefix("*9\r\n+XINFO <subcommand>"))
     }
 
-    @Test func aGroupSharesOutEntriesAndRemembersThem() {
+    @Test func groupDistributesEntriesAndTracksPendingOnes() {
         let machine = machine(entries: 4)
         expect(
             machine,
@@ -151,7 +151,7 @@ import Testing
             ])
     }
 
-    @Test func whatIsDeliveredTwiceBelongsToTheLast() {
+    @Test func redeliveredEntryBelongsToTheLastConsumer() {
         let machine = machine(entries: 2)
         expect(
             machine,
@@ -164,7 +164,7 @@ import Testing
             ])
     }
 
-    @Test func claimsTakeOverWhatIsPending() {
+    @Test func xclaimTransfersPendingEntries() {
         let machine = machine(entries: 4)
         machine.run("xgroup create s g 0")
         machine.run("xreadgroup group g a count 3 streams s >")
@@ -209,7 +209,7 @@ import Testing
             ])
     }
 
-    @Test func automaticClaimsWalkThroughWhatIsPending() {
+    @Test func xautoclaimScansPendingEntries() {
         let machine = machine(entries: 5)
         machine.run("xgroup create s g 0")
         machine.run("xreadgroup group g a streams s >")
@@ -233,7 +233,7 @@ import Testing
             ])
     }
 
-    @Test func informationAboutStreams() {
+    @Test func xinfoDescribesStreamsGroupsAndConsumers() {
         let machine = machine(entries: 3)
         machine.run("xgroup create s g 0")
         machine.run("xreadgroup group g a count 2 streams s >")
@@ -280,7 +280,7 @@ import Testing
         #expect(machine.run("xinfo groups s").hasPrefix("*1\r\n%6\r\n"))
     }
 
-    @Test func theLagIsKnownWhereCountingIsPossible() {
+    @Test func lagIsReportedWhenItCanBeComputed() {
         let machine = TestMachine()
         func progress() -> String {
             let lines = machine.run("xinfo groups s").split(separator: "\r\n").map(String.init)
@@ -293,7 +293,7 @@ import Testing
         machine.run("xreadgroup group g c count 1 streams s >")
         #expect(progress() == ":1:4")
         machine.run("xdel s 3")
-        // What is deleted lies ahead.
+        // The deleted entry is after the group's position.
         #expect(progress() == ":1$-1")
         machine.run("xreadgroup group g c count 1 streams s >")
         #expect(progress() == "$-1$-1")
@@ -303,8 +303,8 @@ import Testing
         #expect(progress() == ":5:1")
     }
 
-    /// What redis-server 8.2.3 says after the same commands.
-    @Test func theLagIsReckonedAsRedisDoes() {
+    /// The replies of redis-server 8.2.3 after the same commands.
+    @Test func lagMatchesRedis() {
         let read = "xgroup create s g 0|xreadgroup group g c count"
         let rows: [(entries: Int, commands: String, entriesRead: String, lag: String)] = [
             (1, "xgroup create s g 0 entriesread 7", ":1", ":1"), (3, "xgroup create s g 2 entriesread 9", ":3", ":0"),
@@ -337,7 +337,7 @@ import Testing
         }
     }
 
-    @Test func positionsAreSet() {
+    @Test func xsetidSetsTheStreamPosition() {
         let machine = machine(entries: 3)
         expect(
             machine,
@@ -362,7 +362,7 @@ import Testing
             ])
     }
 
-    @Test func keysAreFoundBehindTheirWord() {
+    @Test func getkeysFindsKeysAfterTheStreamsKeyword() {
         let machine = TestMachine()
         expect(
             machine,

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Database
 
-/// A stream as plainly as it can be written down.
+/// A simple reference model of a stream.
 private struct StreamModel {
     struct Group {
         var last: UInt64 = 0
@@ -31,14 +31,14 @@ private struct StreamModel {
         Array(key.utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
     }
 
-    /// The texts of IDs `n-0` in a reply, as numbers.
+    /// Extracts `n` from each ID `n-0` in a reply.
     private func ids(_ reply: String) -> [UInt64] {
         reply.split(separator: "\r\n").compactMap { $0.hasSuffix("-0") ? UInt64($0.dropLast(2)) : nil }
     }
 
-    @Test(.long, arguments: [1, 2, 3, 4]) func randomChangesGiveWhatAPlainModelGives(seed: Int) {
+    @Test(.long, arguments: [1, 2, 3, 4]) func randomChangesMatchTheModel(seed: Int) {
         let machine = TestMachine()
-        // Small nodes, so that many begin and end.
+        // Small nodes, so that there are many node boundaries.
         machine.run("kv.set-parameter stream-node-max-entries \([3, 10, 100, 0][seed - 1])")
         var random = RandomGenerator(seed: UInt64(seed))
         var model = StreamModel()
@@ -107,7 +107,7 @@ private struct StreamModel {
 
     private func compare(_ machine: TestMachine, _ model: StreamModel, _ random: inout RandomGenerator) {
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         value._checkInvariants()
@@ -154,10 +154,10 @@ private struct StreamModel {
         return machine
     }
 
-    @Test func copiesStayWhatTheyWere() {
+    @Test func copiesAreUnaffectedByLaterChanges() {
         let machine = filled(1000)
         guard let value = value(machine), let copy = value.copy() as? StreamValue else {
-            Issue.record("a stream is copied")
+            Issue.record("the stream must exist and be copyable")
             return
         }
         let before = copy.digest(seed: 1)
@@ -180,7 +180,7 @@ private struct StreamModel {
     @Test func aChangedCopyLeavesTheOriginalAlone() {
         let machine = filled(500)
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         machine.run("copy s t")
@@ -213,7 +213,7 @@ private struct StreamModel {
         #expect(other.digest() == machine.machine.digest())
     }
 
-    @Test func digestsTellStreamsApart() {
+    @Test func differentStreamsHaveDifferentDigests() {
         let base = filled(10, groups: 1)
         for change in ["xdel s 3", "xsetid s 50", "xack s group:0 2", "xgroup setid s group:0 0", "xclaim s group:0 bob 0 1"] {
             let other = filled(10, groups: 1)
@@ -226,7 +226,7 @@ private struct StreamModel {
     @Test func largeStreamsAreFreedInSteps() {
         let machine = filled(8000)
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         #expect(value.elementsToFree > 20000)
@@ -248,10 +248,10 @@ private struct StreamModel {
         machine.checkInvariants()
     }
 
-    @Test func memoryFollowsWhatIsThere() {
+    @Test func memoryUsageFollowsTheContent() {
         let machine = filled(3000)
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         let full = value.memoryBytes
@@ -265,7 +265,7 @@ private struct StreamModel {
         value._checkInvariants()
     }
 
-    @Test func groupsAndConsumersAreFoundByAnyName() {
+    @Test func groupAndConsumerNamesAreBinarySafe() {
         let machine = TestMachine()
         var random = RandomGenerator(seed: 7)
         var names: Set<[UInt8]> = []
@@ -286,7 +286,7 @@ private struct StreamModel {
             if name != sorted[0] { _ = machine.run(bytes: consumer) }
         }
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         var seen: [[UInt8]] = []
@@ -302,11 +302,11 @@ private struct StreamModel {
         machine.checkInvariants()
     }
 
-    @Test func theWholeIsWalkedInOrderAndPutTogetherAgain() {
+    @Test func streamCanBeRebuiltFromItsIterators() {
         let machine = filled(350)
         machine.run("xdel s 7 8 200")
         guard let value = value(machine) else {
-            Issue.record("the stream is there")
+            Issue.record("the stream must exist")
             return
         }
         let other = StreamValue(position: value.position)
@@ -330,7 +330,7 @@ private struct StreamModel {
         #expect(other.digest(seed: 3) == value.digest(seed: 3))
     }
 
-    @Test func idsAreReadAsRedisReadsThem() {
+    @Test func idsAreParsedAsInRedis() {
         func parse(_ text: String) -> StreamID? { Array(text.utf8).withView { StreamID.parse($0)?.id } }
         let id = { (a: UInt64, b: UInt64) in StreamID(milliseconds: a, sequence: b) }
         #expect(parse("5") == id(5, 0) && parse("5-6") == id(5, 6) && parse("0-0") == .zero)
@@ -346,15 +346,15 @@ private struct StreamModel {
         #expect(id(1, 0).previous == id(0, .max) && StreamID.zero.previous == nil)
     }
 
-    // MARK: planted damage
+    // MARK: injected corruption
 
-    @Test func theCheckersSeeDamage() async {
+    @Test func invariantChecksDetectCorruption() async {
         await #expect(processExitsWith: .failure) {
             let machine = TestMachine()
             machine.run("xadd s 1 a 1")
             machine.run("xadd s 2 a 1")
             let value = Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
-            // One entry more than there are.
+            // The count is one too high.
             value?.forEachNode { $0.page.count += 1 }
             value?._checkInvariants()
         }
@@ -364,7 +364,7 @@ private struct StreamModel {
             machine.run("xgroup create s g 0")
             machine.run("xreadgroup group g c streams s >")
             let value = Array("s".utf8).withView { machine.machine.execution.keyspaces[0].find($0)?.collection as? StreamValue }
-            // The entry is pending for nobody.
+            // The pending entry's consumer doesn't exist.
             let nobody = StreamPending(consumer: 99, deliveryTime: 0, deliveryCount: 1)
             let old = StreamPending(consumer: 99, deliveryTime: 0, deliveryCount: 1)
             value?.forEachGroup { $0.put(StreamID(milliseconds: 1, sequence: 0), nobody, old: old) }

@@ -48,7 +48,7 @@ import Testing
             ])
     }
 
-    @Test func missingIsNullInEitherVersion() {
+    @Test func missingKeyIsNullInRESP3() {
         let machine = TestMachine()
         machine.version = .three
         expect(
@@ -63,7 +63,7 @@ import Testing
             ])
     }
 
-    @Test func severalKeysAtOnce() {
+    @Test func msetAndMsetnxSetSeveralKeys() {
         let machine = TestMachine()
         expect(
             machine,
@@ -84,7 +84,7 @@ import Testing
             ])
     }
 
-    @Test func getexChangesDeadlines() {
+    @Test func getexChangesTheTTL() {
         let machine = TestMachine()
         expect(
             machine,
@@ -105,7 +105,7 @@ import Testing
             ])
     }
 
-    @Test func partsOfStrings() {
+    @Test func substringsAreReadAndWritten() {
         let machine = TestMachine()
         expect(
             machine,
@@ -139,7 +139,7 @@ import Testing
             ])
     }
 
-    @Test func integersCount() {
+    @Test func integersAreIncrementedAndDecremented() {
         let machine = TestMachine()
         expect(
             machine,
@@ -167,7 +167,7 @@ import Testing
             ])
     }
 
-    @Test func encodingsAreNamed() {
+    @Test func objectEncodingMatchesRedis() {
         let machine = TestMachine()
         expect(
             machine,
@@ -193,7 +193,7 @@ import Testing
             ])
     }
 
-    @Test func longestCommonSubsequence() {
+    @Test func lcsFindsTheLongestCommonSubsequence() {
         let machine = TestMachine()
         expect(
             machine,
@@ -213,8 +213,8 @@ import Testing
             ])
     }
 
-    /// Held against the table of all prefixes' lengths, at lengths around the words of 64 places.
-    @Test func longestCommonSubsequencesAreThoseOfTheWholeTable() {
+    /// Compares with the full dynamic programming table, at lengths around multiples of the 64-bit word size.
+    @Test func lcsMatchesTheReferenceAlgorithm() {
         let machine = TestMachine()
         var random = RandomGenerator(seed: 11)
         for (m, n) in [
@@ -257,7 +257,7 @@ import Testing
         return result
     }
 
-    @Test func longestCommonSubsequencesHaveALimit() {
+    @Test func lcsRejectsOversizedInput() {
         let machine = TestMachine()
         let error = "-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n"
         machine.run("SETRANGE a 8190 x")
@@ -271,7 +271,7 @@ import Testing
         #expect(machine.run("LCS a b LEN") == ":8189\r\n")
     }
 
-    @Test func longestCommonSubsequenceAsAMap() {
+    @Test func lcsRepliesWithAMapInRESP3() {
         let machine = TestMachine()
         machine.version = .three
         expect(
@@ -282,7 +282,7 @@ import Testing
             ])
     }
 
-    /// Writing into a string is one change, whether its allocation has room or is replaced.
+    /// A write into a string counts as one change, whether or not it reallocates.
     @Test func writingIntoAStringIsOneChange() {
         let machine = TestMachine()
         machine.run("set s x")

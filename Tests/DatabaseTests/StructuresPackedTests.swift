@@ -3,7 +3,7 @@ import Testing
 
 @testable import Database
 
-/// Byte strings of all the sizes that encodings distinguish, integers among them.
+/// Returns a byte string or an integer, in any of the size classes that the encodings distinguish.
 func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UInt8] {
     switch random.index(below: 12) {
     case 0...3:
@@ -29,7 +29,7 @@ func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UIn
         return elements
     }
 
-    @Test func integersPrintAsTheyCame() {
+    @Test func integersRoundTripAsText() {
         for text in [
             "0", "-1", "127", "128", "-4096", "4095", "4096", "-32768", "32767", "8388607", "-8388608", "8388608",
             "2147483647", "-2147483648", "2147483648", "9223372036854775807", "-9223372036854775808",
@@ -45,7 +45,7 @@ func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UIn
     }
 
     @Test(arguments: ["", "-", "-0", "00", "01", "+1", "1 ", " 1", "1.0", "9223372036854775808", "-9223372036854775809", "1e3"])
-    func otherTextsStayBytes(_ text: String) {
+    func nonCanonicalIntegersStayStrings(_ text: String) {
         #expect(Array(text.utf8).withView { PackedElement.canonicalInteger($0) } == nil)
     }
 
@@ -94,8 +94,8 @@ func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UIn
         }
     }
 
-    /// An element is found where it is, and only there: also where others contain what looks like the entry of one, and where a
-    /// list is plain (it is searched like a text) and ceases to be.
+    /// A search matches only whole elements, even if another element contains bytes that look like an entry. Also covers plain
+    /// lists, which are searched like text, and lists that stop being plain.
     @Test(arguments: 1...6) func onlyWholeElementsAreFound(_ seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         func word() -> [UInt8] { (0..<(1 + random.index(below: 3))).map { _ in UInt8(97 + random.index(below: 3)) } }
@@ -106,7 +106,7 @@ func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UIn
             var value = word()
             if random.chance(1, in: 3) { value = Array("\(random.index(below: 200))".utf8) }
             if random.chance(1, in: 20) { value = (0..<random.index(below: 80)).map { _ in UInt8(97 + random.index(below: 3)) } }
-            // An entry within an element: its first byte, its bytes, its length.
+            // Embeds an encoded entry (header, bytes and length) in an element.
             if step > 300, seed > 3, random.chance(1, in: 10) {
                 let inner = word()
                 value = [0x61, 0x80 | UInt8(inner.count)] + inner + [UInt8(inner.count + 1)]
@@ -136,7 +136,7 @@ func randomElement(_ random: inout RandomGenerator, longMax: Int = 5000) -> [UIn
         }
     }
 
-    @Test func aRecordStaysWhatItWas() {
+    @Test func sharedPageIsCopiedOnWrite() {
         var list = PackedList()
         list.append(PackedElement(integer: 7))
         let record = PackedList(page: list.page)

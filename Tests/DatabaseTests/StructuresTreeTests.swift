@@ -22,7 +22,7 @@ import Testing
         return entries
     }
 
-    /// `keys`: how many different keys; few of them make the members decide.
+    /// `keys` is the number of distinct keys. With few keys, the members decide the order.
     @Test(arguments: [1, 3, 1000, Int.max], [false, true])
     func behavesAsASortedArray(_ keys: Int, _ hasValues: Bool) {
         var random = RandomGenerator(seed: UInt64(truncatingIfNeeded: keys) ^ (hasValues ? 1 : 0))
@@ -55,7 +55,7 @@ import Testing
             }
             #expect(tree.count == model.count)
             if step % 1000 == 999 {
-                // Open records and let go of old ones: what they hold must not have changed.
+                // Takes new views and releases old ones. Their content must not have changed.
                 for record in records {
                     #expect(content(KeyedTree(root: record.page)).elementsEqual(record.content) { $0.0 == $1.0 && $0.1 == $1.1 })
                 }
@@ -94,7 +94,7 @@ import Testing
         }
     }
 
-    @Test func ascendingGrowthFillsItsLeaves() {
+    @Test func ascendingInsertsFillTheLeaves() {
         var tree = KeyedTree(hasValues: false)
         for number in 0..<20000 {
             Array("member:\(number)".utf8).withView { _ = tree.put(UInt64(number), KeyedElement($0)) }

@@ -8,10 +8,10 @@ import Testing
 
     private func text(_ number: Int) -> [UInt8] { Array("member:\(number)".utf8) }
 
-    @Test func scanSeesWhatStaysExactlyOnceWhileTheTableGrowsAndShrinks() {
+    @Test func scanReturnsStableMembersOnceWhileTheTableResizes() {
         var table = ByteStringTable(root: KeyedLeaf(hasValues: false).page, seed: seed)
         defer { table.root.release() }
-        // Even members stay throughout; odd ones come and go between the steps.
+        // Even members exist throughout. Odd ones are added and removed between the steps.
         for number in stride(from: 0, to: 4000, by: 2) { _ = text(number).withView { table.put($0) } }
         var random = RandomGenerator(seed: 1)
         var seen: [[UInt8]: Int] = [:]
@@ -30,7 +30,7 @@ import Testing
         table.tree._checkInvariants()
     }
 
-    @Test func orderAndCursorsDependOnContentAndSeedAlone() {
+    @Test func orderAndCursorsDependOnlyOnContentAndSeed() {
         var up = ByteStringTable(root: KeyedLeaf(hasValues: false).page, seed: seed)
         var down = ByteStringTable(root: KeyedLeaf(hasValues: false).page, seed: seed)
         defer {
@@ -50,7 +50,7 @@ import Testing
         } while cursor != 0
     }
 
-    /// Members by score and by bytes are found in both forms as a walk through all finds them.
+    /// In both encodings, range lookups by score and by member match a full scan.
     @Test(arguments: [0, 1, 2, 60, 128, 3000]) func rangesOfScoresAreFound(count: Int) {
         var random = RandomGenerator(seed: UInt64(count) + 1)
         let limits = CollectionLimits()
@@ -59,7 +59,7 @@ import Testing
             text(number).withView { member in
                 let score = Double(random.index(below: 40)) - 20
                 value.put(member, score: score, old: nil, seed: seed, limits: limits)
-                // And somewhere else: in front, behind, in the same place.
+                // Then moves the member forward, backward or to the same position.
                 let other = random.chance(1, in: 4) ? score : Double(random.index(below: 40)) - 20
                 value.put(member, score: other, old: score, seed: seed, limits: limits)
                 equal.put(member, score: 7, old: nil, seed: seed, limits: limits)
@@ -96,7 +96,7 @@ import Testing
         }
     }
 
-    /// Values of every type with the same content in the small and the large form.
+    /// Values of every type with the same content in the compact and the large encoding.
     private func pairs() -> [(small: CollectionValue, large: CollectionValue)] {
         var small = CollectionLimits()
         (small.hashEntries, small.setEntries, small.sortedSetEntries, small.listSize) = (1000, 1000, 1000, -5)
@@ -124,14 +124,14 @@ import Testing
         return [(hashes.0, hashes.1), (lists.0, lists.1), (sets.0, sets.1), (sorted.0, sorted.1)]
     }
 
-    @Test func digestsDoNotDependOnTheForm() {
+    @Test func digestsDoNotDependOnTheEncoding() {
         for (small, large) in pairs() {
             #expect(small.encodingName.description == "listpack" && large.encodingName.description != "listpack")
             #expect(small.count == large.count && small.digest(seed: 5) == large.digest(seed: 5))
         }
     }
 
-    @Test func copiesStayWhatTheyWere() {
+    @Test func copiesAreUnaffectedByLaterChanges() {
         for (small, large) in pairs() {
             for value in [small, large] {
                 let copy = value.copy()
@@ -192,9 +192,9 @@ import Testing
         #expect(copy.count == 50000)
     }
 
-    // MARK: planted damage
+    // MARK: injected corruption
 
-    @Test func theCheckersSeeDamage() async {
+    @Test func invariantChecksDetectCorruption() async {
         await #expect(processExitsWith: .failure) {
             var list = PackedList()
             list.append(PackedElement(integer: 7))

@@ -4,26 +4,26 @@ import Database
 import RESP
 import Testing
 
-/// A state machine with a hand on its log: applies commands, keeps the payloads, answers with bytes.
+/// Wraps a state machine for tests: applies commands as log entries, keeps the payloads, and returns the replies.
 final class TestMachine {
     let machine: StateMachine
     /// Every payload applied so far.
     private(set) var log: [[UInt8]] = []
-    /// The time that the next entry is stamped with.
+    /// The timestamp of the next entry.
     var now = WallTime(microseconds: 1_700_000_000_000_000)
     var database = 0
     var version = RESPVersion.two
     private var number: UInt64 = 0
-    /// Instructions that a script goes on for before it is suspended, and how often one was.
+    /// The number of instructions after which a script is suspended, and the number of suspensions so far.
     var scriptSlice = Int.max
     private(set) var suspensions = 0
 
-    /// Entries that were applied to the machine before it came here.
+    /// The number of entries that the machine had applied before it was wrapped.
     private var entriesBefore = 0
 
     init(seed: UInt64 = 1, version: ClusterVersion = .newest) { machine = StateMachine(seed: seed, version: version) }
 
-    /// Around a machine that is where `other`'s is, to be given the same commands.
+    /// Wraps a machine that is in the same state as `other`, so that both can be given the same commands.
     init(_ machine: StateMachine, like other: TestMachine) {
         self.machine = machine
         entriesBefore = other.entriesBefore + other.log.count
@@ -32,7 +32,7 @@ final class TestMachine {
         number = other.number
     }
 
-    /// Goes on where `other` is, whose log was applied.
+    /// Continues from the position of `other`, whose log this machine has applied.
     func `continue`(from other: TestMachine) {
         now = other.now
         version = other.version
@@ -41,17 +41,17 @@ final class TestMachine {
 
     func advance(milliseconds: Int64) { now.microseconds += milliseconds * 1000 }
 
-    /// Carries out a command, written as words between blanks, and returns its reply. `""` stands for an empty word.
+    /// Executes a command of space-separated arguments and returns its reply. `""` stands for an empty argument.
     @discardableResult
     func run(_ words: String) -> String {
         run(words.split(separator: " ").map { $0 == "\"\"" ? "" : String($0) })
     }
 
-    /// Carries out a command and returns its reply as text.
+    /// Executes a command and returns its reply as text.
     @discardableResult
     func run(_ words: [String]) -> String { String(decoding: run(bytes: words.map { Array($0.utf8) }), as: UTF8.self) }
 
-    /// Carries out a command and returns its reply.
+    /// Executes a command and returns its reply.
     @discardableResult
     func run(bytes words: [[UInt8]]) -> [UInt8] {
         let output = ByteBuffer()
@@ -79,7 +79,7 @@ final class TestMachine {
         return output.view.array
     }
 
-    /// An entry that only carries the time forward.
+    /// Applies an empty entry that only advances the time.
     func tick() { apply(payload([]), reply: ReplyWriter(ByteBuffer(), discards: true)) }
 
     /// Applies a payload as the next entry; returns the numbers of the items that were executed.
@@ -139,14 +139,14 @@ final class TestMachine {
     }
 }
 
-/// Calls `body` with words laid out as arguments.
+/// Calls `body` with the byte strings as `Arguments`.
 func withArguments(_ words: [[UInt8]], _ body: (Arguments) -> Void) {
     let arguments = Arguments()
     arguments.replace(with: words)
     body(arguments)
 }
 
-/// One row of a table: a command and its reply, with `|` for line ends.
+/// Runs each row's command and checks its reply, written with `|` for CRLF.
 func expect(_ machine: TestMachine, _ rows: [(String, String)], sourceLocation: SourceLocation = #_sourceLocation) {
     for (command, reply) in rows {
         let got = machine.run(command).split(separator: "\r\n", omittingEmptySubsequences: false).dropLast().joined(

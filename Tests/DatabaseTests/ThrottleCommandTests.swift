@@ -4,11 +4,11 @@ import Testing
 
 @testable import Database
 
-/// Rates as the redis-cell module keeps them, in the log's time.
+/// CL.THROTTLE limits rates as the redis-cell module does, using log time.
 @Suite struct ThrottleCommandTests {
-    @Test func aBurstThenTheRate() {
+    @Test func allowsABurstAndThenTheRate() {
         let machine = TestMachine()
-        // Fifteen at once beyond the first, then thirty a minute.
+        // A burst of fifteen after the first request, then thirty per minute.
         expect(
             machine,
             [
@@ -27,8 +27,8 @@ import Testing
         #expect(machine.run("cl.throttle user 15 30 60") == "*5\r\n:0\r\n:16\r\n:15\r\n:-1\r\n:2\r\n")
     }
 
-    /// The table of redis-cell's own test: five at once, one a second.
-    @Test func limitsAsTheModuleDoes() {
+    /// The table of redis-cell's own test: a burst of five, then one per second.
+    @Test func limitsMatchRedisCell() {
         let machine = TestMachine()
         let rows: [(time: Int64, quantity: Int, remaining: Int, reset: Int64, retry: Int64, limited: Bool)] = [
             (0, 6, 5, 0, -1, true), (0, 1, 4, 1000, -1, false), (0, 1, 3, 2000, -1, false), (0, 1, 2, 3000, -1, false),
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let machine = TestMachine()
         expect(
             machine,
@@ -71,11 +71,11 @@ import Testing
             ])
     }
 
-    /// A larger plan: what was used up at ten a minute is not waited for at a thousand.
-    @Test func aRaisedRateHoldsAtOnce() {
+    /// After the rate rises from ten to a thousand per minute, the client doesn't wait out the old debt.
+    @Test func higherRateTakesEffectImmediately() {
         let machine = TestMachine()
         for _ in 0..<8 { machine.run("cl.throttle plan 15 10 60") }
-        // Eight of sixteen were owed, 48 s; a full bucket of the new rate is 0.96 s.
+        // Eight of sixteen tokens were used, a debt of 48 s. A full bucket at the new rate is 0.96 s.
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1"), ("get plan", "$19|1700000000960000000")])
         machine.advance(milliseconds: 59)
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:1|:16|:0|:1|:1")])
@@ -85,18 +85,18 @@ import Testing
         expect(machine, [("cl.throttle plan 15 1000 60", "*5|:0|:16|:15|:-1|:1")])
     }
 
-    /// Rows of what is used first, and of what the first request with other limits gets.
-    @Test func otherLimitsHoldAtOnce() {
+    /// Each row has the initial usage, and the reply to the first request with new limits.
+    @Test func changedLimitsTakeEffectImmediately() {
         let rows: [(before: String, requests: Int, after: String, reply: String)] = [
-            // A lower rate: the second that was owed is little at the new pace, and the new burst is there.
+            // A lower rate: the debt of one second is small at the new rate, and the new burst is available.
             ("9 10 1", 10, "9 1 60", "*5|:0|:10|:8|:-1|:61"),
-            // A smaller burst: five are owed instead of ten.
+            // A smaller burst: the debt is five tokens instead of ten.
             ("9 1 1", 10, "4 1 1", "*5|:1|:5|:0|:1|:5"),
-            // A larger burst: the ten that are owed are owed on, and there is room for ten more.
+            // A larger burst: the debt of ten tokens remains, and ten more are available.
             ("9 1 1", 10, "19 1 1", "*5|:0|:20|:9|:-1|:11"),
-            // The same rate in another period, with what is owed as it was.
+            // The same rate over a different period: the debt is unchanged.
             ("9 1 1", 5, "9 60 60", "*5|:0|:10|:4|:-1|:6"),
-            // More than there is at once, and no more than a look: both begin the new reckoning.
+            // A request larger than the burst and a request for zero tokens both switch to the new limits.
             ("9 1 60", 10, "9 1 1 11", "*5|:1|:10|:0|:-1|:10"), ("9 1 60", 10, "9 1 1 0", "*5|:0|:10|:0|:-1|:10"),
             ("9 1 60", 10, "9 1 1 3", "*5|:1|:10|:0|:3|:10"),
         ]
@@ -105,7 +105,7 @@ import Testing
             for _ in 0..<requests { #expect(machine.run("cl.throttle k \(before)").hasPrefix("*5\r\n:0\r\n")) }
             expect(machine, [("cl.throttle k \(after)", reply)])
         }
-        // After a look as after a request the bucket empties at the new pace.
+        // After a request for zero tokens, the bucket also drains at the new rate.
         let machine = TestMachine()
         for _ in 0..<10 { machine.run("cl.throttle k 9 1 60") }
         machine.run("cl.throttle k 9 1 1 0")

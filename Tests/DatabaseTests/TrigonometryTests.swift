@@ -5,7 +5,7 @@ import Testing
 @testable import Commands
 @testable import Database
 
-/// The project's own functions against the C library's, whose errors are about half a unit in the last place too.
+/// Compares Coracle's functions with the C library's, which are also accurate to about half a unit in the last place.
 @Suite struct TrigonometryTests {
     /// Distance in units in the last place.
     private func units(_ a: Double, _ b: Double) -> Int64 {
@@ -18,7 +18,7 @@ import Testing
         var angles: [Double] = (0..<40_000).map { _ in (fraction() * 2 - 1) * 3.2 }
         angles += (0..<5000).map { _ in (fraction() * 2 - 1) * 1000 }
         angles += (0..<5000).map { _ in fraction() * pow(2, -Double(random.index(below: 60))) }
-        // Next to multiples of a quarter turn, where digits cancel.
+        // Angles near multiples of pi/2, where digits cancel.
         for quarters in 1...600 {
             let near = Double(quarters) * Double.pi / 2
             angles += [near, near.nextUp, near.nextDown, -near]
@@ -36,7 +36,7 @@ import Testing
                 same += own == theirs ? 1 : 0
             }
         }
-        #expect(Double(same) / Double(all) > 0.995, "nearly all results are the same bits: \(same) of \(all)")
+        #expect(Double(same) / Double(all) > 0.995, "nearly all results are bit-identical: \(same) of \(all)")
     }
 
     @Test func arcsineAgreesWithTheLibrary() {
@@ -51,11 +51,11 @@ import Testing
             #expect(units(own, theirs) <= 1, "\(value): \(own) and \(theirs)")
             same += own == theirs ? 1 : 0
         }
-        #expect(Double(same) / Double(values.count) > 0.995, "nearly all results are the same bits: \(same)")
+        #expect(Double(same) / Double(values.count) > 0.995, "nearly all results are bit-identical: \(same)")
     }
 
-    /// The bits are part of the replicated state: these may never change. (Correctly rounded, worked out with 60 digits.)
-    @Test func theBitsAreFixed() {
+    /// These bits are part of the replicated state and must never change. They are correctly rounded from 60-digit values.
+    @Test func resultsAreBitForBitStable() {
         #expect(Trigonometry.sine(0.1) == 0x1.98EAECB8BCB2CP-4)
         #expect(Trigonometry.sine(3) == 0x1.210386DB6D55BP-3)
         #expect(Trigonometry.sine(.pi) == 0x1.1A62633145C07P-53)
@@ -67,7 +67,7 @@ import Testing
         #expect(Trigonometry.arcsine(0.9999999) == 0x1.920266447A7FAP+0)
     }
 
-    @Test func endsAndNonsense() {
+    @Test func edgeCasesAndNonFiniteInputsAreHandled() {
         #expect(Trigonometry.sine(0) == 0 && Trigonometry.sine(-0.0).sign == .minus && Trigonometry.cosine(0) == 1)
         #expect(Trigonometry.sine(.infinity).isNaN && Trigonometry.cosine(.nan).isNaN && Trigonometry.arcsine(.nan).isNaN)
         #expect(Trigonometry.sine(1e300) == 0 && Trigonometry.cosine(1e300) == 1)
@@ -75,7 +75,7 @@ import Testing
         #expect(Trigonometry.arcsine(0) == 0)
     }
 
-    @Test func fixedDecimalsAreThoseOfTheLibrary() {
+    @Test func fixedDecimalFormattingMatchesTheLibrary() {
         var random = RandomGenerator(seed: 3)
         func text(_ value: Double, _ decimals: Int) -> String {
             let buffer = ByteBuffer()

@@ -5,9 +5,9 @@ import Testing
 
 @testable import Database
 
-/// Clients of a few nodes that talk to one state machine, each with what it was answered.
+/// Simulates clients of several nodes on one state machine, and collects each client's replies.
 final class WaitingClients {
-    /// Clients of the node that the machine writes for are 1 to 99, those of node 2 from 100 on, and so forth.
+    /// Clients 1 to 99 belong to the local node (node 1), clients 100 to 199 to node 2, and so on.
     private static let perNode: UInt64 = 100
 
     private(set) var machine: StateMachine
@@ -16,7 +16,7 @@ final class WaitingClients {
     private var numbers: [UInt32: UInt64] = [:]
     private var runs: [UInt32: UInt64] = [:]
     private var answers: [UInt64: String] = [:]
-    /// What was handed to clients of node 1 and is not confirmed.
+    /// Unconfirmed deliveries to clients of node 1.
     var handovers: [UInt64] = []
 
     init(version: ClusterVersion = .newest) {
@@ -24,7 +24,7 @@ final class WaitingClients {
         listen()
     }
 
-    /// Goes on with a state whose clients are unknown.
+    /// Continues from an existing state whose clients are unknown.
     init(_ machine: StateMachine) {
         self.machine = machine
         for session in machine.sessions.sessions {
@@ -42,10 +42,10 @@ final class WaitingClients {
             separator: "|")
     }
 
-    /// What a client was answered since the last call.
+    /// Returns the client's replies since the last call.
     func read(_ client: UInt64) -> String { answers.removeValue(forKey: client) ?? "" }
 
-    /// Carries out a client's command and returns what it was answered at once: nothing when it waits.
+    /// Executes a client's command and returns the immediate reply, which is empty if the command blocks.
     @discardableResult
     func run(_ client: UInt64, _ words: String, database: Int = 0) -> String {
         apply(
@@ -54,7 +54,7 @@ final class WaitingClients {
         return read(client)
     }
 
-    /// A node says something.
+    /// Applies an internal command from a node.
     func tell(_ notice: Notice, node: UInt32 = 1, _ numbers: UInt64...) {
         tell(notice, node: node, words: numbers.map { number in withUnsafeBytes(of: number.littleEndian) { [UInt8]($0) } })
     }
@@ -63,16 +63,16 @@ final class WaitingClients {
         apply(UInt64(node - 1) * WaitingClients.perNode, .notice, database: 0, [[notice.rawValue]] + words)
     }
 
-    /// Node 1 says that it has no link with another one.
+    /// Node 1 reports that it has no link to another node.
     ///
-    /// - Parameter last: the other one's last item that it knows; nil: the last there is.
+    /// - Parameter last: the last item of that node that node 1 has seen; nil for its latest item.
     func absent(_ node: UInt32, through entry: UInt64, last: UInt64? = nil) {
         tell(.nodeAbsent, UInt64(node), runs[node] ?? 1, last ?? numbers[node] ?? 0, entry)
     }
 
     func close(_ client: UInt64) { tell(.clientGone, node: node(of: client), client) }
 
-    /// A node begins a new run.
+    /// Starts a new incarnation of a node.
     func restart(_ node: UInt32) {
         runs[node, default: 1] += 1
         numbers[node] = 0
@@ -95,7 +95,7 @@ final class WaitingClients {
         apply(payload, client)
     }
 
-    /// An entry that only carries the time forward.
+    /// Applies an empty entry that only advances the time.
     func advance(milliseconds: Int64) {
         now.microseconds += milliseconds * 1000
         let payload = ByteBuffer()
@@ -130,7 +130,7 @@ final class WaitingClients {
         deliveries.removeAll()
     }
 
-    /// The state as it is stored.
+    /// Returns the encoded state.
     func recorded() throws -> ByteBuffer {
         let record = try #require(machine.openView())
         let output = ByteBuffer()
@@ -138,7 +138,7 @@ final class WaitingClients {
         return output
     }
 
-    /// Stores the state, and goes on with what is loaded of it.
+    /// Encodes the state, loads it, and continues with the loaded copy.
     func reload() throws {
         let loader = StateLoader()
         let recorded = try recorded()

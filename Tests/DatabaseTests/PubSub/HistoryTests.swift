@@ -5,13 +5,13 @@ import Testing
 
 @testable import Database
 
-/// Which messages are kept for subscribers that come back.
+/// The message history that is retained for subscribers that reconnect.
 @Suite struct HistoryTests {
     private func client(owner: UInt32 = 1, incarnation: UInt64 = 1, _ connection: UInt64) -> ClientReference {
         ClientReference(owner: NodeID(owner), incarnation: Incarnation(incarnation), connection: connection)
     }
 
-    /// The messages of a channel that are kept, from an offset on.
+    /// Returns a channel's retained messages, starting at an offset.
     private func kept(_ machine: TestMachine, _ channel: String, from offset: UInt64 = 0) -> [String] {
         let execution = machine.machine.execution
         execution.deliveries.audience = (NodeID(1), Incarnation(1))
@@ -39,7 +39,7 @@ import Testing
         return TestMachine(try loader.finish(), like: machine)
     }
 
-    @Test func limitsOfOneChannel() {
+    @Test func historyIsLimitedPerChannel() {
         let machine = TestMachine()
         machine.run("kv.set-parameter pubsub-history-messages 3 pubsub-history-bytes 100")
         for number in 1...5 { machine.run("publish a \(number)") }
@@ -48,7 +48,7 @@ import Testing
             kept(machine, "a", from: 4) == ["4", "5"] && kept(machine, "a", from: 6).isEmpty
                 && kept(machine, "a", from: 7) == ["?"])
         #expect(kept(machine, "a", from: 2) == ["3 a", "3", "4", "5"])
-        // Too long to be kept, but not to be counted.
+        // This message is too long to retain, but it still takes an offset.
         machine.run("publish a \(String(repeating: "x", count: 100))")
         machine.run("publish a 7")
         #expect(kept(machine, "a", from: 5) == ["5", "7 a", "7"])
@@ -56,8 +56,8 @@ import Testing
         #expect(kept(machine, "a").count == 1)
     }
 
-    /// What is too old goes when something is published, but offsets go on.
-    @Test func oldMessagesGo() {
+    /// A publish removes expired messages. Offsets keep increasing.
+    @Test func oldMessagesExpire() {
         let machine = TestMachine()
         machine.run("publish a 1")
         machine.run("publish a 2")
@@ -70,22 +70,22 @@ import Testing
         #expect(machine.machine.execution.history.restingCount == 0)
     }
 
-    /// A node that is not heard of may live, and gets with a state file what its clients have missed.
+    /// An unreachable node may still be running. It later gets the events that its clients missed from a state file.
     @Test(arguments: [(TopicKind.channel, "__keyevent@0__:set"), (.pattern, "__key*t")])
-    func eventsAreKeptForNodesThatAreNotHeardOf(_ kind: TopicKind, _ topic: String) {
+    func eventsAreRetainedForUnreachableNodes(_ kind: TopicKind, _ topic: String) {
         let machine = TestMachine()
         let (execution, events) = (machine.machine.execution, "__keyevent@0__:set")
         machine.run("kv.set-parameter notify-keyspace-events KEA")
         execution.setAbsent(NodeID(2), true)
         machine.run("set a 1")
-        #expect(kept(machine, events).isEmpty, "nobody listens")
+        #expect(kept(machine, events).isEmpty, "there are no subscribers")
         Array(topic.utf8).withView { #expect(execution.listen(kind, $0, client(owner: 2, 8))) }
         machine.run("set b 1")
         machine.run("del b")
         #expect(kept(machine, events) == ["b"] && kept(machine, "__keyevent@0__:del").isEmpty)
     }
 
-    @Test func turnedOffAndOn() {
+    @Test func historyCanBeDisabledAndEnabled() {
         let machine = TestMachine()
         machine.run("publish a 1")
         machine.run("kv.set-parameter pubsub-history-seconds 0")
@@ -98,8 +98,8 @@ import Testing
         #expect(kept(machine, "a", from: 1).count == 2 && kept(machine, "a") == ["3"])
     }
 
-    /// Replicas decide alike, whether they have applied all entries or loaded a state in between.
-    @Test(arguments: [UInt64(1), 2, 3, 4]) func copiesGoOnAlike(_ seed: UInt64) throws {
+    /// Replicas stay equal, whether they applied every entry or loaded a state in between.
+    @Test(arguments: [UInt64(1), 2, 3, 4]) func reloadedReplicasStayEqual(_ seed: UInt64) throws {
         var random = RandomGenerator(seed: seed)
         var machines = [TestMachine()]
         func run(_ command: String) { for machine in machines { machine.run(command) } }
@@ -126,8 +126,8 @@ import Testing
         machines[0].checkInvariants()
     }
 
-    /// What a node says that its clients have got counts for more than what others think, and nobody goes back behind it.
-    @Test func whatARunHasReached() {
+    /// A node's own report of its delivery progress overrides other nodes' estimates, and progress never decreases.
+    @Test func deliveryProgressIsTrackedPerIncarnation() {
         let machine = TestMachine()
         machine.run("publish a 0")
         let execution = machine.machine.execution
@@ -149,8 +149,9 @@ import Testing
         #expect(execution.namedSubscribers.progress.isEmpty)
     }
 
-    /// A node that is not heard of may live all the same: its client is sent what its predecessor has missed, and so is whoever comes next.
-    @Test func whoMayBeGoneIsSentWhatWasMissed() {
+    /// An unreachable node may still be running. Its client is sent the messages that the previous connection missed, and so is
+    /// the next connection.
+    @Test func clientOfAnUnreachableNodeIsSentMissedMessages() {
         let machine = TestMachine()
         machine.run("publish a 0")
         let execution = machine.machine.execution
@@ -173,9 +174,9 @@ import Testing
         #expect(execution.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
     }
 
-    /// A client comes back before its old node has noticed, and leaves again while that node is not heard of: whoever comes next goes on where the first
-    /// connection was, and not where the second one began.
-    @Test func whoLeavesBesideOneThatIsNotHeardOf() {
+    /// A client reconnects before its old node notices, and disconnects again while that node is unreachable. The next connection
+    /// resumes from the first connection's position, not from where the second one started.
+    @Test func resumeUsesThePositionOfTheUnreachableConnection() {
         let machine = TestMachine()
         machine.run("publish a 0")
         let execution = machine.machine.execution
@@ -196,8 +197,8 @@ import Testing
         #expect(comeBack(client(owner: 3, 9)) == last)
     }
 
-    /// Names, departures and runs that are not heard of survive a load, and go with their time.
-    @Test func returnsAreInTheState() throws {
+    /// Subscriber names, disconnects and unreachable incarnations survive a reload, and expire in time.
+    @Test func resumeStateSurvivesAReload() throws {
         let machine = TestMachine()
         let execution = machine.machine.execution
         machine.run("publish a 0")

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Database
 
-/// The index must answer what a scan over all subscribers of a name answers: old log entries are applied through it.
+/// The index must give the same results as a scan over all subscribers of a name, because old log entries are applied through it.
 @Suite struct NamedSubscriptionsTests {
     @Test(arguments: 1...4) func searchesMatchAScan(_ seed: UInt64) {
         var random = RandomGenerator(seed: seed)

@@ -4,13 +4,13 @@ import Testing
 
 @testable import Database
 
-/// Listening and publishing in the state machine; the audience is the run of node 1 that `TestMachine` speaks for.
+/// Pub/sub in the state machine. Messages are delivered to the incarnation of node 1 that `TestMachine` represents.
 @Suite struct SubscriptionTests {
     private func listener(owner: UInt32 = 1, incarnation: UInt64 = 1, _ connection: UInt64) -> ClientReference {
         ClientReference(owner: NodeID(owner), incarnation: Incarnation(incarnation), connection: connection)
     }
 
-    /// What was delivered since the last call: the connections and the message, with `|` for line ends.
+    /// Returns the deliveries since the last call: the connections and the message, with `|` for CRLF.
     private func delivered(_ machine: TestMachine) -> [String] {
         let deliveries = machine.machine.execution.deliveries
         defer { deliveries.removeAll() }
@@ -22,7 +22,7 @@ import Testing
         }
     }
 
-    /// Subscriptions that the state has.
+    /// The number of subscriptions in the state.
     private func records(_ machine: TestMachine) -> Int {
         var count = 0
         machine.machine.execution.forEachRecord(.subscription) { _, _, _ in count += 1 }
@@ -35,7 +35,7 @@ import Testing
         return machine
     }
 
-    @Test func repliesAndCounts() {
+    @Test func repliesReportSubscriptionCounts() {
         let machine = machine()
         expect(
             machine,
@@ -60,8 +60,8 @@ import Testing
         expect(machine, [("unsubscribe", ">3|$11|unsubscribe|_|:0")])
     }
 
-    /// Listeners of other nodes and other runs are counted, and told by their own nodes.
-    @Test func messagesGoToTheAudienceAlone() {
+    /// Subscribers of other nodes and incarnations are counted, but their own nodes deliver to them.
+    @Test func messagesAreDeliveredOnlyToLocalSubscribers() {
         let machine = machine()
         machine.run("subscribe a")
         let execution = machine.machine.execution
@@ -77,7 +77,7 @@ import Testing
         #expect(delivered(machine).isEmpty)
     }
 
-    @Test func subscriptionsEndWithTheirConnectionAndRun() {
+    @Test func subscriptionsEndWithTheirConnectionOrIncarnation() {
         let machine = machine()
         let execution = machine.machine.execution
         let clients = [listener(7), listener(8), listener(owner: 2, 7), listener(owner: 2, incarnation: 2, 7)]
@@ -96,8 +96,8 @@ import Testing
         machine.checkInvariants()
     }
 
-    /// The index is made anew from the records, and says the same.
-    @Test func theIndexComesBackFromTheRecords() {
+    /// The rebuilt index gives the same answers.
+    @Test func indexIsRebuiltFromSystemKeys() {
         let machine = machine()
         machine.run("subscribe a b \"\"")
         machine.run("psubscribe *")
@@ -111,7 +111,7 @@ import Testing
         #expect(records(machine) == 0)
     }
 
-    @Test func limitsAreNamed() {
+    @Test func errorsNameTheLimit() {
         let machine = machine()
         let long = String(repeating: "x", count: Execution.topicBytesMax + 1)
         #expect(

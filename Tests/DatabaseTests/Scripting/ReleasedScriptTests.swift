@@ -4,9 +4,9 @@ import Database
 import Foundation
 import Testing
 
-/// A script can store whatever a command answers it, so that answer is part of what a log entry means.
+/// A script can store any reply that it gets, so replies are part of a log entry's semantics.
 @Suite struct ReleasedScriptTests {
-    /// Calls a command with 0 to 5 arguments, and returns all that it sees.
+    /// Calls a command with 0 to 5 arguments, and returns all replies.
     private static let script = """
         local words, seen = {unpack(ARGV)}, {}
         for _, word in ipairs{'k', '1', '2', '3', '4', ''} do
@@ -27,14 +27,14 @@ import Testing
         machines.map { machine in
             machine.run("FLUSHALL")
             let words = [ReleasedScriptTests.script, "0"] + name.split(separator: "|").map(String.init)
-            // The release itself answered PFCOUNT by what the node had run before.
+            // In the release, PFCOUNT's reply depended on what the node had executed before.
             let replies = (name == "pfcount" ? "" : machine.run(["EVAL_RO"] + words)) + machine.run(["EVAL"] + words)
             return Array(replies.utf8).withView { String(decoding: SHA1.digits(of: SHA1.hash($0)).prefix(8), as: UTF8.self) }
         }.joined(separator: " ")
     }
 
-    /// The file was written by the release that it names, and is never written anew: a difference needs a version of the cluster.
-    @Test func everyNameAnswersAsInTheRelease() throws {
+    /// The file was written by the release that it names. Never regenerate it: a change needs a new cluster version.
+    @Test func everyCommandRepliesAsInTheRelease() throws {
         var released: [String: String] = [:]
         for line in try String(contentsOf: ReleasedScriptTests.file, encoding: .utf8).split(separator: "\n")
         where line.first != "#" {

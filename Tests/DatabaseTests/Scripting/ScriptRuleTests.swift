@@ -5,13 +5,13 @@ import Testing
 @testable import Database
 @testable import Scripting
 
-/// What scripts see and what they count as: the same whatever a node ran before, and by the version of the cluster.
+/// What a script sees and what it is charged depend on the cluster version, never on what the node executed before.
 @Suite struct ScriptRuleTests {
     private func library(_ name: String, _ more: String = "") -> String {
         "#!lua name=\(name)\nredis.register_function('\(name)', function() return 1 end) \(more)"
     }
 
-    @Test(arguments: [ClusterVersion.second, .third]) func whatANodeRanBeforeIsNotSeen(version: ClusterVersion) {
+    @Test(arguments: [ClusterVersion.second, .third]) func repliesDoNotDependOnEarlierScripts(version: ClusterVersion) {
         let machine = TestMachine(version: version)
         let script = "return {redis.pcall('\\0' .. ARGV[1], 'k'), redis.pcall(ARGV[1], 'k'), redis.pcall(ARGV[1], 'k', 1)}"
         for command in CommandTable.standard.commands {
@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    @Test func theStateDecidesWhichLimitsASourceHas() {
+    @Test func sourceLimitsDependOnReplicatedState() {
         let machine = TestMachine(version: .second)
         let padding = "local t = {" + String(repeating: "1e20,", count: 4097) + "} "
         let (kept, compiled) = (padding + "return 1", "#!lua\n" + padding + "return 2")
@@ -35,7 +35,7 @@ import Testing
         #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
         #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))
         #expect(machine.run(["EVAL", "return struct.size(('x'):rep(65537))", "0"]).contains("65536 are the limit"))
-        // What earlier releases took for its length is still taken.
+        // A source length that earlier releases accepted is still accepted.
         #expect(machine.run(["EVAL", "return 1 --" + String(repeating: "x", count: 1 << 20), "0"]) == ":1\r\n")
         func many(_ name: String) -> [String] {
             [
@@ -46,7 +46,7 @@ import Testing
         #expect(machine.run(many("c")) == "$1\r\nc\r\n" && machine.run(many("d")).contains("more than 10000 functions"))
     }
 
-    @Test func theThirdVersionFollowsRedis() {
+    @Test func version3MatchesRedis() {
         let (old, new) = (TestMachine(version: .second), TestMachine())
         for (script, before, now) in [
             ("return redis.call('echo', 0.1)", "\n0.10000000000000001\r", "\n0.1\r"),
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func theThirdVersionRaisesALimitThatNobodyHasSet() {
+    @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
         let (unset, set) = (TestMachine(version: .second), TestMachine(version: .second))
         set.run("KV.SET-PARAMETER script-max-instructions 50000")
         for test in [unset, set] { test.machine.raiseVersion(to: 3) }
@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [ClusterVersion.second, .third]) func workWithinCommandsCounts(version: ClusterVersion) {
+    @Test(arguments: [ClusterVersion.second, .third]) func workInsideCommandsIsChargedToTheScript(version: ClusterVersion) {
         let machine = TestMachine(version: version)
         let fill = """
             for i = 1, 200 do
@@ -116,7 +116,7 @@ import Testing
         }
     }
 
-    @Test func theClockEndsSlicesAndChangesNothing() {
+    @Test func timeSlicingDoesNotChangeTheResult() {
         let (plain, timed) = (TestMachine(), TestMachine())
         timed.machine.execution.scriptMeter.isTurnLong = { true }
         for machine in [plain, timed] {
@@ -128,7 +128,7 @@ import Testing
         #expect(plain.suspensions == 0 && timed.suspensions > 100 && plain.machine.digest() == timed.machine.digest())
     }
 
-    @Test func loadingGoesOnInLaterSlices() {
+    @Test func loadingResumesInLaterSlices() {
         let (whole, sliced) = (TestMachine(), TestMachine())
         sliced.scriptSlice = 10
         @discardableResult func run(_ words: [[UInt8]], pauses: Int = 1) -> [UInt8] {
@@ -151,7 +151,7 @@ import Testing
         #expect(sliced.run("FCALL c 0") == ":1\r\n")
     }
 
-    @Test func aLibraryVariableComesBackAfterManyAssignments() {
+    @Test func libraryVariableIsResetAfterManyAssignments() {
         let machine = TestMachine()
         let source =
             "local n = {0} redis.register_function('f', function() for i = 1, 99 do n = {n[1] + 1} collectgarbage() end return n[1] end)"

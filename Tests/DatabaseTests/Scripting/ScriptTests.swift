@@ -28,11 +28,11 @@ import Testing
     ])
     func valuesBecomeReplies(source: String, reply: String) {
         let machine = TestMachine()
-        // Truth values stay such for whoever asked for protocol 3; a client of protocol 2 gets numbers.
+        // Booleans stay booleans for RESP3 clients. RESP2 clients get integers.
         #expect(eval(machine, source) == (reply == "#t" ? ":1" : reply))
     }
 
-    @Test func errorsSayWhereTheyArose() {
+    @Test func errorsIncludeTheSourceLine() {
         let machine = TestMachine()
         machine.run("set k v")
         #expect(
@@ -50,8 +50,8 @@ import Testing
             eval(machine, "return redis.call('subscribe','a')").hasPrefix("-ERR This Redis command is not allowed from script "))
     }
 
-    /// A script that fails takes nothing back, and leaves the selected database as it was.
-    @Test func whatAScriptWroteStays() {
+    /// A failed script is not rolled back, and doesn't change the client's selected database.
+    @Test func failedScriptKeepsItsWrites() {
         let machine = TestMachine()
         #expect(
             eval(machine, "redis.call('select',3) redis.call('set','p',1) error('after')").hasPrefix("-ERR user_script:1: after"))
@@ -74,8 +74,8 @@ import Testing
         #expect(machine.machine.execution.system.count == 0)
     }
 
-    /// What EVAL brought goes when newer ones come, what was loaded stays.
-    @Test func theOldestScriptsAreForgotten() {
+    /// Scripts cached by EVAL are evicted by newer ones. Scripts from SCRIPT LOAD stay.
+    @Test func oldestEvalScriptsAreEvicted() {
         let machine = TestMachine()
         machine.run(["script", "load", "return 'kept'"])
         for number in 0...ScriptCache.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
@@ -87,8 +87,8 @@ import Testing
         expect(machine, [("script exists \(hashes.joined(separator: " "))", "*3|:0|:1|:1")])
     }
 
-    /// A node that has its state from a file forgets the same ones as a node that ran them all.
-    @Test func theSameScriptsAreForgottenAfterAStart() {
+    /// A node that loaded a state file evicts the same scripts as a node that executed them all.
+    @Test func sameScriptsAreEvictedAfterAReload() {
         let machines = [TestMachine(), TestMachine()]
         func both(_ words: [String]) -> String {
             let replies = machines.map { $0.run(words) }
@@ -96,7 +96,7 @@ import Testing
             return replies[0]
         }
         for number in 0..<ScriptCache.evaluatedMax { _ = both(["eval", "return \(number)", "0"]) }
-        // They keep their places in the order of the first machine.
+        // They keep their positions in the first machine's eviction order.
         for number in stride(from: 0, to: 100, by: 2) { _ = both(["script", "load", "return \(number)"]) }
         machines[1].machine.indexSystemRecords()
         machines[1].machine.execution.scriptRunner = nil
@@ -105,13 +105,13 @@ import Testing
             String(decoding: Array("return \(number)".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
         let known = both(["script", "exists"] + hashes).split(separator: "\r\n").dropFirst()
-        // 50 made room by being loaded, and the 50 oldest of the others went.
+        // Loading 50 scripts freed their slots, and the 50 oldest of the others were evicted.
         #expect(known.prefix(100).enumerated().allSatisfy { ($1 == ":1") == ($0 % 2 == 0) })
         #expect(known.dropFirst(100).allSatisfy { $0 == ":1" })
     }
 
-    /// Where there is no room to keep a script it runs all the same, and is not known afterwards.
-    @Test func aScriptWithoutRoomRuns() {
+    /// If the cache is full, the script still runs but is not cached.
+    @Test func scriptRunsWhenTheCacheIsFull() {
         let machine = TestMachine()
         machine.machine.execution.scripts.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
         #expect(eval(machine, "return 1") == ":1")
@@ -119,8 +119,8 @@ import Testing
         #expect(machine.run(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
     }
 
-    /// What only EVAL brought doesn't take the room of what is to stay.
-    @Test(.long) func loadedScriptsGoFirst() {
+    /// Scripts cached by EVAL are evicted to make space for SCRIPT LOAD.
+    @Test(.long) func loadedScriptsHavePriorityInTheCache() {
         let machine = TestMachine()
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)
@@ -133,10 +133,10 @@ import Testing
     }
 
     /// Commands that do something else when a script calls them.
-    @Test func someCommandsKnowThatAScriptCallsThem() {
+    @Test func someCommandsBehaveDifferentlyInScripts() {
         let machine = TestMachine()
         expect(machine, [("sadd s c a b 10", ":4"), ("xadd x 1-1 a b", "$3|1-1")])
-        // What a script is given of a set may decide what it writes: it comes in an order.
+        // A script's writes may depend on the order of a set's members, so they are sorted.
         #expect(eval(machine, "return redis.call('sort','s','by','nosort')") == "*4|$2|10|$1|a|$1|b|$1|c")
         #expect(eval(machine, "return redis.call('xread','streams','x','1-1')") == "$-1")
         for command in ["'xread'", "'xreadgroup','group','g','c'"] {
@@ -146,7 +146,7 @@ import Testing
         }
     }
 
-    /// Types that only protocol 3 has reach scripts that ask for it; of attributes they see nothing.
+    /// Scripts that select RESP3 see its types, except attributes.
     @Test(arguments: [
         ("string", "string"), ("integer", "number"), ("double", "table double"), ("bignum", "table big_number"), ("null", "nil"),
         ("array", "table"), ("set", "table set"), ("map", "table map"), ("attrib", "string"),
@@ -214,7 +214,7 @@ import Testing
                 ("fcall_ro take 1 s 1", "-ERR Can not execute a script with write flag using *_ro command."),
                 ("fcall nope 0", "-ERR Function not found"),
             ])
-        // Another node has the sources alone.
+        // Another node has only the source code.
         machine.machine.execution.scriptRunner = nil
         expect(machine, [("fcall take 1 s 1", ":1")])
         let payload = machine.run(bytes: ["function", "dump"].map { Array($0.utf8) })
@@ -228,7 +228,7 @@ import Testing
         #expect(machine.machine.execution.system.count == 0)
     }
 
-    @Test func aLibraryThatFailsLeavesNothing() {
+    @Test func failedLibraryLoadChangesNothing() {
         let machine = TestMachine()
         for (body, error) in [
             ("return 1", "No functions registered"),
@@ -253,7 +253,7 @@ import Testing
             ])
     }
 
-    @Test func blockingCommandsFindNothingAtOnce() {
+    @Test func blockingCommandsDoNotBlockInScripts() {
         let machine = TestMachine()
         let commands = [
             "'blpop','k',0", "'brpop','k',0", "'blmpop',0,1,'k','left'", "'bzpopmin','k',0", "'bzpopmax','k',0",
@@ -272,7 +272,7 @@ import Testing
         #expect(read.hasPrefix("-ERR xread command is not allowed with BLOCK"))
     }
 
-    @Test func scriptsAreCarriedOutByTheRulesOfTheirTime() {
+    @Test func scriptsFollowTheRulesOfTheClusterVersion() {
         let machine = TestMachine(version: .first)
         let source = "local r=redis.pcall('blpop','l',0) return redis.call('set','k',r.err or r[2])"
         expect(machine, [("rpush l a b", ":2")])

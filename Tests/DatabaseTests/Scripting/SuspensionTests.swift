@@ -2,7 +2,7 @@ import Base
 import Database
 import Testing
 
-/// Scripts that are suspended in the middle of their work do what they would do in one go.
+/// A script that is suspended and resumed has the same effect as one that runs without interruption.
 @Suite struct SuspensionTests {
     private static let commands: [[String]] = [
         ["EVAL", "local n = 0 for i = 1, 3000 do n = n + i end redis.call('set', KEYS[1], n) return n", "1", "sum"],
@@ -11,7 +11,7 @@ import Testing
             "for i = 1, 300 do redis.call('rpush', KEYS[1], math.random(1000)) end return redis.call('lrange', KEYS[1], 0, 9)",
             "1", "list",
         ],
-        // Garbage is collected on the way.
+        // This script triggers garbage collection.
         ["EVAL", "local t for i = 1, 3000 do t = {tostring(i), {}} end return t", "0"],
         ["EVAL", "redis.call('set', 'half', 1) for i = 1, 500 do end error('in the middle')", "0"],
         ["EVAL", "redis.call('set', 'endless', 1) while true do end", "0"],
@@ -33,7 +33,7 @@ import Testing
         return (replies, machine.machine.digest(), machine.suspensions)
     }
 
-    @Test func slicesChangeNothing() {
+    @Test func slicingDoesNotChangeTheResult() {
         let whole = play(slice: .max)
         #expect(whole.suspended == 0)
         #expect(whole.replies[4].contains("after 100000 instructions, which is the limit"), "\(whole.replies[4])")
@@ -46,8 +46,8 @@ import Testing
         }
     }
 
-    /// The compiler works in one go, and its work counts as the script's.
-    @Test func whatFollowsALongSourceWaits() {
+    /// Compilation can't be suspended, and its work is charged to the script.
+    @Test func scriptIsSuspendedAfterCompilingALongSource() {
         let machine = TestMachine()
         machine.scriptSlice = 100_000
         let source = "--" + String(repeating: "x", count: 20_000) + "\nreturn 1"
@@ -55,7 +55,7 @@ import Testing
         #expect(machine.run(["EVAL", source, "0"]) == ":1\r\n" && machine.suspensions == 1, "it is compiled once")
     }
 
-    @Test func theLimitsAreParametersOfTheCluster() {
+    @Test func scriptLimitsAreClusterParameters() {
         let machine = TestMachine()
         let digest = machine.machine.digest()
         #expect(machine.machine.parameter("script-max-instructions") == "20000000")

@@ -5,14 +5,14 @@ import Testing
 
 @testable import Database
 
-/// A state machine with several clients, each with a connection of its own, and transactions as nodes propose them.
+/// A state machine with several client connections. It builds transactions as nodes propose them.
 final class ClientsMachine {
     private(set) var machine: StateMachine
     var now = WallTime(microseconds: 1_700_000_000_000_000)
     var database = 0
     /// `User.id` of the sender of the next items.
     var user: UInt64 = 0
-    /// Numbers of the items of each node's run.
+    /// The item counter of each node's current incarnation.
     private var numbers: [UInt64] = [0, 0, 0, 0]
     private var incarnations: [UInt64] = [1, 1, 1, 1]
 
@@ -20,14 +20,14 @@ final class ClientsMachine {
 
     func advance(milliseconds: Int64) { now.microseconds += milliseconds * 1000 }
 
-    /// A new run of a node.
+    /// Starts a new incarnation of a node.
     func restart(_ node: Int) {
         incarnations[node] += 1
         numbers[node] = 0
         _ = run("PING", 99, node: node)
     }
 
-    /// Carries out a command of a client; lines of the reply are joined with `|`.
+    /// Executes a client's command. The lines of the reply are joined with `|`.
     @discardableResult
     func run(_ text: String, _ connection: UInt64 = 1, node: Int = 1, version: RESPVersion = .two) -> String {
         apply(.command, ClientsMachine.words(text), connection, node, version)
@@ -46,14 +46,14 @@ final class ClientsMachine {
         return apply(.transaction, all.flatMap { $0 } + [table.view.array], connection, node, .two)
     }
 
-    /// A notice of a node about one of its connections.
+    /// Applies a node's internal command about one of its connections.
     func tell(_ notice: Notice, _ connection: UInt64, node: Int = 1) {
         let number = ByteBuffer()
         number.append(integer: connection)
         _ = apply(.notice, [[notice.rawValue], number.view.array], 0, node, .two)
     }
 
-    /// Goes on with the state as another node would load it.
+    /// Encodes the state, loads it as another node would, and continues with the copy.
     func reload() throws {
         let record = try #require(machine.openView())
         let bytes = ByteBuffer()

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Database
 
-/// KV.ONCE carries out once and repeats.
+/// KV.ONCE executes a command once and repeats the reply for retries.
 @Suite struct OnceTests {
     @Test func aReplyIsRepeated() throws {
         let machine = ClientsMachine()
@@ -16,14 +16,14 @@ import Testing
         #expect(machine.run("GET n") == "$1|2")
     }
 
-    /// Whichever protocol asked first, each gets what it would have been given without KV.ONCE.
+    /// A retry gets the reply in its own protocol's format, whichever protocol the first attempt used.
     @Test(arguments: [
         "ZPOPMIN z 2", "ZPOPMIN z", "ZMPOP 1 z MIN COUNT 2", "BZPOPMIN z 0", "ZINCRBY z 1.5 a", "ZRANGE z 0 -1 WITHSCORES",
         "SPOP s 2",
         "SMEMBERS s", "HGETALL h", "HRANDFIELD h 2 WITHVALUES", "XREADGROUP GROUP g c STREAMS x y > >", "XREAD STREAMS x y 0 0",
         "LPOP none 2", "GET none", "GEOPOS z a none", "LCS a b IDX",
         "EVAL return{{map={a=1}},{double=1.5},{set={b=true}},true,false} 0",
-    ]) func bothProtocolsAreGivenTheirOwnShape(_ command: String) {
+    ]) func eachProtocolGetsItsOwnReplyFormat(_ command: String) {
         func replies(_ command: String, _ versions: RESPVersion...) -> [String] {
             let machine = ClientsMachine()
             for line in [
@@ -38,7 +38,7 @@ import Testing
         #expect(replies("KV.ONCE a " + command, .three, .two) == [three, two])
     }
 
-    @Test func whatFailedIsRepeatedToo() {
+    @Test func errorReplyIsRepeated() {
         let machine = ClientsMachine()
         machine.run("SET s x")
         let error = "-ERR value is not an integer or out of range"
@@ -47,7 +47,7 @@ import Testing
         #expect(machine.run("KV.ONCE a INCR s") == error)
     }
 
-    @Test(arguments: ["INCR m", "INCRBY n 1", "DECR n", "GET n"]) func anIdIsForOneCommand(_ other: String) {
+    @Test(arguments: ["INCR m", "INCRBY n 1", "DECR n", "GET n"]) func idCannotBeReusedForAnotherCommand(_ other: String) {
         let machine = ClientsMachine()
         machine.run("KV.ONCE a INCR n")
         let error = "-ERR this id was given to another command, which was executed; this one was not"
@@ -71,14 +71,14 @@ import Testing
             "KV.ONCE a WATCH n",
             "-ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for 'watch'; nothing was executed"
         ),
-    ]) func whatCanNotBeRepeatedIsRefused(_ command: String, _ error: String) {
+    ]) func unsupportedCommandsAreRejected(_ command: String, _ error: String) {
         let machine = ClientsMachine()
         #expect(machine.run(command) == error)
         #expect(machine.run("KV.ONCE a INCR n") == ":1")
     }
 
-    /// What each node answers from its own knowledge can't be kept by all.
-    @Test(arguments: ["OBJECT IDLETIME n", "MEMORY USAGE n", "OBJECT FREQ n"]) func whatNodesAnswerForThemselvesIsRefused(
+    /// A node-local reply can't be stored in replicated state.
+    @Test(arguments: ["OBJECT IDLETIME n", "MEMORY USAGE n", "OBJECT FREQ n"]) func commandsWithNodeLocalRepliesAreRejected(
         _ command: String
     ) {
         let machine = ClientsMachine()
@@ -87,7 +87,7 @@ import Testing
         #expect(machine.exec([command, "INCR n"], once: "b").hasPrefix("*2|-ERR each node has its own answer"))
     }
 
-    @Test func aTransactionIsCarriedOutOnce() {
+    @Test func transactionIsExecutedOnce() {
         let machine = ClientsMachine()
         let commands = ["INCR n", "SELECT 1", "RPUSH l a"]
         #expect(machine.exec(commands, once: "t1") == "*3|:1|+OK|:1")
@@ -95,7 +95,7 @@ import Testing
         #expect(machine.exec(commands, 2, node: 2, once: "t1") == "*3|:1|+OK|:1")
         #expect(machine.exec(["INCR n"], once: "t1").hasPrefix("-ERR this id was given to another command"))
         #expect(machine.run("GET n") == "$1|1")
-        // What a changed key kept from being carried out may be tried again, with new watches or as another transaction.
+        // A transaction that WATCH aborted may be retried, with new watches or with different commands.
         machine.run("WATCH n")
         machine.run("INCR n", 2)
         #expect(machine.exec(["SET n 9"], watches: true, once: "t2") == "*-1")
@@ -103,15 +103,16 @@ import Testing
         machine.run("WATCH n")
         machine.run("INCR n", 2)
         #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*-1")
-        #expect(machine.exec(["SET n 9"], 2, node: 2, once: "t3") == "*-1", "who did not get the reply sends it without a watch")
+        #expect(
+            machine.exec(["SET n 9"], 2, node: 2, once: "t3") == "*-1", "a client that missed the reply retries without WATCH")
         machine.run("WATCH n")
         #expect(machine.exec(["SET n 9"], watches: true, once: "t3") == "*1|+OK")
         #expect(machine.exec(["SET n 9"], once: "t3") == "*1|+OK")
         #expect(machine.run("GET n") == "$1|9")
     }
 
-    /// The reply has the form of the protocol that the client speaks who asks again.
-    @Test func protocolsDiffer() {
+    /// The reply uses the protocol of the retrying client.
+    @Test func retryMayUseAnotherProtocol() {
         let machine = ClientsMachine()
         machine.run("HSET h a 1.5")
         #expect(machine.run("KV.ONCE a HGETALL h", version: .three) == "%1|$1|a|$3|1.5")
@@ -142,7 +143,7 @@ import Testing
         #expect(machine.run("KV.ONCE 20 INCR n") == ":17")
     }
 
-    @Test func aReplyThatIsTooLongIsGivenOnce() {
+    @Test func oversizedReplyIsNotRepeated() {
         let machine = ClientsMachine()
         machine.run("SETRANGE s \(Execution.onceReplyBytesMax) x")
         #expect(machine.run("KV.ONCE a GETDEL s").count > Execution.onceReplyBytesMax)

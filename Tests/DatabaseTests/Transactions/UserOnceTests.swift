@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test(arguments: [OnceLimits(replies: 3), OnceLimits(bytes: 100)])
-    func aUserPushesOutOnlyItsOwnReplies(_ limits: OnceLimits) throws {
+    func userEvictsOnlyItsOwnReplies(_ limits: OnceLimits) throws {
         upgrade()
         clients.machine.execution.onceReplies.limits = limits
         for id in 1...3 { try run(as: "a", "KV.ONCE \(id) INCR a") }

@@ -7,7 +7,7 @@ import Testing
     private static let intact = "*1|$-1"
     private static let broken = "*-1"
 
-    /// What client 2 does between client 1's WATCH of `k` and its EXEC; before it the database has k, l and a list m.
+    /// Client 2 runs the command between client 1's WATCH of `k` and its EXEC. The database starts with k, l and a list m.
     @Test(arguments: [
         ("SET k 2", true), ("SET k 1", true), ("APPEND k x", true), ("INCR k", true), ("DEL k", true), ("UNLINK k", true),
         ("GETDEL k", true), ("EXPIRE k 100", true), ("PERSIST k", false), ("RENAME l k", true), ("RENAME k n", true),
@@ -18,14 +18,14 @@ import Testing
         ("DEL none", false),
         ("MSET l 1 k 1", true), ("MSETNX k 1 n 1", false), ("PEXPIREAT k 1", true), ("DUMP k", false), ("GETEX k", false),
         ("GETEX k EX 10", true), ("PFADD k x", false),
-    ]) func aKeyThatIsThere(_ command: String, _ isChange: Bool) {
+    ]) func changesToAnExistingKeyAbortExec(_ command: String, _ isChange: Bool) {
         let machine = ClientsMachine()
         machine.run("MSET k 1 l 1", 2)
         machine.run("RPUSH m 1 2", 2)
         #expect(machine.run("WATCH k") == "+OK")
         machine.run(command, 2)
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
-        // It is over, whatever came of it.
+        // EXEC ends the watch, whether or not it aborts.
         machine.run("SET k 3", 2)
         #expect(machine.exec(["GET none"]) == Self.intact)
         #expect(!machine.machine.execution.isObserved)
@@ -37,7 +37,7 @@ import Testing
         (["SWAPDB 0 1"], false), (["SWAPDB 0 3"], true), (["RENAME l k"], true), (["LPUSH k 1", "LPOP k"], true),
         (["GET k"], false),
         (["LMOVE m k LEFT LEFT"], true), (["SREM k a"], false), (["ZADD k XX 1 a"], false), (["SETRANGE k 0 x"], true),
-    ]) func aKeyThatIsNot(_ commands: [String], _ isChange: Bool) {
+    ]) func changesToAMissingKeyAbortExec(_ commands: [String], _ isChange: Bool) {
         let machine = ClientsMachine()
         machine.run("SET l 1", 2)
         machine.run("RPUSH m 1 2", 2)
@@ -50,11 +50,11 @@ import Testing
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(commands)")
     }
 
-    /// What leaves everything as it was is a change where it is one in Redis.
+    /// A write that leaves the value unchanged aborts EXEC only if it does so in Redis.
     @Test(arguments: [
         ("LTRIM m 0 -1", true), ("SETBIT s 2 1", false), ("SETBIT s 100 0", true), ("BITFIELD s SET u8 0 49", false),
         ("BITFIELD s SET u8 0 50", true),
-    ]) func whatLeavesAValueAsItWas(_ command: String, _ isChange: Bool) {
+    ]) func noOpWritesAbortExecAsInRedis(_ command: String, _ isChange: Bool) {
         let machine = ClientsMachine()
         machine.run("RPUSH m 1 2", 2)
         machine.run("SET s 1", 2)
@@ -63,15 +63,15 @@ import Testing
         #expect(machine.exec(["GET none"], watches: true) == (isChange ? Self.broken : Self.intact), "\(command)")
     }
 
-    /// Whether the key was removed already does not matter, only what can be seen.
-    @Test(arguments: [true, false]) func timeChangesKeysToo(_ removes: Bool) {
+    /// Only the key's visibility matters, not whether it has been removed yet.
+    @Test(arguments: [true, false]) func keyExpiryAbortsExec(_ removes: Bool) {
         let machine = ClientsMachine()
         machine.run("DEBUG SET-ACTIVE-EXPIRE \(removes ? 1 : 0)")
         machine.run("SET k 1 PX 10", 2)
         machine.run("WATCH k")
         machine.advance(milliseconds: 20)
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
-        // Due at WATCH, and removed by somebody since.
+        // The key had already expired at WATCH, and is removed afterwards.
         machine.run("SET k 1 PX 10", 2)
         machine.advance(milliseconds: 20)
         machine.run("WATCH k")
@@ -80,7 +80,7 @@ import Testing
         #expect(machine.exec(["GET none"], watches: true) == Self.intact)
     }
 
-    @Test(arguments: [true, false]) func timeChangesFieldsToo(_ removes: Bool) {
+    @Test(arguments: [true, false]) func fieldExpiryAbortsExec(_ removes: Bool) {
         let machine = ClientsMachine()
         machine.run("DEBUG SET-ACTIVE-EXPIRE \(removes ? 1 : 0)")
         machine.run("HSET k a 1 b 2 c 3", 2)
@@ -91,7 +91,7 @@ import Testing
         machine.run("GET none", 2)
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
         machine.run("WATCH k")
-        // What is removed now was not seen at WATCH.
+        // The field that is removed now had already expired at WATCH.
         machine.run("DEBUG SET-ACTIVE-EXPIRE 1", 2)
         machine.advance(milliseconds: 10)
         #expect(machine.exec(["GET none"], watches: true) == Self.intact)
@@ -116,8 +116,8 @@ import Testing
         #expect(machine.exec(["GET none"], 1) == Self.intact)
     }
 
-    /// What a node gets as a file is what the others have made of the log.
-    @Test func aWatchOutlivesALoadedState() throws {
+    /// A node that loads a state file has the same watches as the nodes that applied the log.
+    @Test func watchSurvivesAReload() throws {
         let machine = ClientsMachine()
         machine.run("HSET h a 1 b 1", 9)
         machine.run("HPEXPIRE h 1000 FIELDS 1 a", 9)
@@ -134,7 +134,7 @@ import Testing
         #expect(machine.machine.execution.system.count == 0)
     }
 
-    @Test func onesOwnChangesCountUntilExec() {
+    @Test func ownWritesBeforeMultiAbortExec() {
         let machine = ClientsMachine()
         machine.run("WATCH k")
         machine.run("SET k 1")
@@ -148,7 +148,7 @@ import Testing
         let keys = (0..<Execution.watchedKeysMax).map { "k\($0)" }.joined(separator: " ")
         #expect(machine.run("WATCH " + keys) == "+OK")
         #expect(machine.run("WATCH more") == "-ERR a connection can watch 65536 keys at most; none was added")
-        // A watch that was refused lets nothing through.
+        // A rejected WATCH makes EXEC abort.
         #expect(machine.exec(["GET none"], watches: true) == Self.broken)
         machine.run("WATCH " + keys)
         #expect(machine.run("WATCH " + keys + " more", 2).hasPrefix("-ERR a connection can watch"))

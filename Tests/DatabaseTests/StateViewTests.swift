@@ -5,9 +5,9 @@ import LongTests
 import RESP
 import Testing
 
-/// A machine under random commands, with records of it that are encoded between them.
-final class RecordedRun {
-    /// A record, and the machine as it was when it began.
+/// Runs random commands on a machine, and encodes point-in-time views of it between the commands.
+final class StateViewRun {
+    /// A view, and a copy of the machine from when the view was opened.
     struct Open {
         let record: StateView
         let twin: TestMachine
@@ -19,7 +19,7 @@ final class RecordedRun {
     var commands: RandomCommands
     var random: RandomGenerator
     var open: [Open] = []
-    /// Recorded states that were loaded and found good.
+    /// The number of views that were loaded and verified.
     var loaded = 0
 
     init(seed: UInt64) {
@@ -38,12 +38,12 @@ final class RecordedRun {
 
     func begin() throws {
         let record = try #require(subject.machine.openView())
-        let twin = RecordedRun.twin(of: subject)
+        let twin = StateViewRun.twin(of: subject)
         #expect(record.keysTotal == (0..<16).reduce(0) { $0 + subject.machine.keyCount($1) })
         open.append(Open(record: record, twin: twin, digest: twin.machine.digest()))
     }
 
-    /// One command, and now and then a slice of a record.
+    /// Runs one command, and sometimes encodes a slice of a view.
     func step() throws {
         let (database, words) = commands.next()
         subject.database = database
@@ -57,14 +57,14 @@ final class RecordedRun {
         let current = open[index]
         let (before, budget) = (current.output.count, budgets[random.index(below: budgets.count)])
         let isComplete = current.record.encode(into: current.output, budgetBytes: budget)
-        // A piece of a value, a small entry, and what frames them.
-        #expect(current.output.count - before < budget + 100_000, "a slice goes little over its budget")
+        // The margin covers a chunk of a value, a small entry and their framing.
+        #expect(current.output.count - before < budget + 100_000, "a slice exceeds its budget only slightly")
         if !isComplete { return }
         open.remove(at: index)
-        #expect(current.record.digest == current.digest, "the record's digest is the state's")
+        #expect(current.record.digest == current.digest, "the view's digest equals the state's")
         #expect(current.record.keysDone == current.record.keysTotal)
         #expect(current.record.pendingBytes == 0)
-        let machine = try RecordedRun.load(current.output.view, random: &random)
+        let machine = try StateViewRun.load(current.output.view, random: &random)
         let copy = TestMachine(machine, like: current.twin)
         try expectSame(copy, current.twin)
         loaded += 1
@@ -74,17 +74,17 @@ final class RecordedRun {
         while !open.isEmpty { try encode(open.count - 1) }
     }
 
-    /// The same commands to both: the same replies and states.
+    /// Runs the same commands on both machines and expects the same replies and states.
     func expectSame(_ copy: TestMachine, _ twin: TestMachine) throws {
-        #expect(copy.machine.digest() == twin.machine.digest(), "the loaded state's digest is the recorded one's")
+        #expect(copy.machine.digest() == twin.machine.digest(), "the loaded state has the original's digest")
         copy.checkInvariants()
         for database in 0..<3 {
             (copy.database, twin.database) = (database, database)
-            for query in RecordedRun.queries(twin) {
+            for query in StateViewRun.queries(twin) {
                 let (ours, theirs) = (copy.run(bytes: query), twin.run(bytes: query))
                 if ours != theirs {
                     Issue.record(
-                        "\(query.map { String(decoding: $0, as: UTF8.self) }): \(RecordedRun.text(ours)), not \(RecordedRun.text(theirs))"
+                        "\(query.map { String(decoding: $0, as: UTF8.self) }): \(StateViewRun.text(ours)), not \(StateViewRun.text(theirs))"
                     )
                     throw Different()
                 }
@@ -110,7 +110,7 @@ final class RecordedRun {
 
     private static func text(_ reply: [UInt8]) -> String { String(String(decoding: reply, as: UTF8.self).prefix(300)) }
 
-    /// Everything that can be asked of the keys of a database.
+    /// Read commands that cover all keys of a database.
     private static func queries(_ machine: TestMachine) -> [[[UInt8]]] {
         var queries: [[String]] = [
             ["SCAN", "0", "COUNT", "7"], ["SCAN", "0", "COUNT", "1000"], ["DBSIZE"], ["RANDOMKEY"], ["KEYS", "*"],
@@ -130,7 +130,7 @@ final class RecordedRun {
         return queries.map { $0.map { Array($0.utf8) } }
     }
 
-    /// Loads a recorded state in pieces of random sizes.
+    /// Loads an encoded state in chunks of random sizes.
     static func load(_ view: ByteView, random: inout RandomGenerator) throws -> StateMachine {
         let loader = StateLoader()
         var offset = 0
@@ -144,13 +144,13 @@ final class RecordedRun {
     }
 }
 
-struct RecordTests {
-    /// More of them take long in a debug build.
+struct StateViewTests {
+    /// More seeds would be slow in a debug build.
     static let seeds = 6
 
-    @Test("A record is the state at its beginning, whatever happens until it is encoded", .long, arguments: 1...seeds)
-    func recordsUnderRandomCommands(seed: Int) throws {
-        let run = RecordedRun(seed: UInt64(seed))
+    @Test("A view is the state at the time it was opened, whatever changes while it is encoded", .long, arguments: 1...seeds)
+    func viewIsUnaffectedByRandomCommands(seed: Int) throws {
+        let run = StateViewRun(seed: UInt64(seed))
         // Long values, few keys, or neither.
         if seed % 3 == 1 { run.commands.longEvery = 3 }
         if seed % 3 == 2 { (run.commands.keys, run.commands.longEvery) = (3, 200) }
@@ -165,7 +165,7 @@ struct RecordTests {
         #expect(run.subject.machine.openViews == 0)
     }
 
-    /// A machine with one large value of each kind: trees of several levels, elements that are encoded in pieces.
+    /// A machine with one large value of each type: multi-level trees, and elements that are encoded in chunks.
     static func large() -> TestMachine {
         let machine = TestMachine(seed: 9)
         machine.run("KV.SET-PARAMETER list-max-listpack-size 3 stream-node-max-entries 5")
@@ -194,9 +194,9 @@ struct RecordTests {
     }
 
     @Test(
-        "Large values are encoded in slices, while they are changed, moved and dropped", .long,
+        "Large values are encoded in slices, while they are changed, moved and deleted", .long,
         arguments: [(1_000, 0), (1_000, 4), (100_000, 1)])
-    func largeValues(budget: Int, moment: Int) throws {
+    func viewIsUnaffectedByChangesToLargeValues(budget: Int, moment: Int) throws {
         let ways: [[String]] = [
             [], ["DEL s l t i z h x deadline"], ["FLUSHALL"], ["SWAPDB 0 1", "FLUSHDB"],
             [
@@ -211,40 +211,40 @@ struct RecordTests {
         ]
         var random = RandomGenerator(seed: 3)
         for way in ways {
-            let machine = RecordTests.large()
-            let twin = RecordedRun.twin(of: machine)
+            let machine = StateViewTests.large()
+            let twin = StateViewRun.twin(of: machine)
             let record = try #require(machine.machine.openView())
             let output = ByteBuffer()
             var slices = 0
             var left = way[...]
             while true {
-                // The changes come one by one, from different moments on.
+                // Applies the changes one by one, starting at different points of the encoding.
                 if slices >= moment * moment, let command = left.popFirst() { machine.run(command) }
                 machine.advance(milliseconds: 3)
                 machine.tick()
                 slices += 1
                 let before = output.count
                 let isComplete = record.encode(into: output, budgetBytes: budget)
-                #expect(output.count - before < budget + 80_000, "a slice goes little over its budget")
+                #expect(output.count - before < budget + 80_000, "a slice exceeds its budget only slightly")
                 if isComplete { break }
             }
             #expect(slices > 2)
-            let loaded = TestMachine(try RecordedRun.load(output.view, random: &random), like: twin)
-            try RecordedRun(seed: 1).expectSame(loaded, twin)
+            let loaded = TestMachine(try StateViewRun.load(output.view, random: &random), like: twin)
+            try StateViewRun(seed: 1).expectSame(loaded, twin)
             machine.checkInvariants()
         }
     }
 
-    @Test func recordsAreBoundedInNumberAndCanBeGivenUp() throws {
-        let machine = RecordTests.large()
+    @Test func viewsAreLimitedInNumberAndCanBeCancelled() throws {
+        let machine = StateViewTests.large()
         var records: [StateView] = []
         while let record = machine.machine.openView() { records.append(record) }
         #expect(records.count == StateMachine.recordsMax)
         let used = machine.machine.usedMemory
         machine.run("FLUSHALL")
         machine.run("SET s new")
-        #expect(machine.machine.usedMemory > 1_000_000, "what records keep is counted")
-        // In the middle of something, or before anything; by a call, or by forgetting it.
+        #expect(machine.machine.usedMemory > 1_000_000, "memory retained by views is counted")
+        // Ends views half-way or before they start, by cancelling or releasing them.
         _ = records[0].encode(into: ByteBuffer(), budgetBytes: 50_000)
         records[0].cancel()
         records[1].cancel()
@@ -252,12 +252,12 @@ struct RecordTests {
         records = []
         #expect(machine.machine.openViews == 0)
         while machine.machine.hasDropped { machine.machine.freeDropped() }
-        #expect(machine.machine.usedMemory < used / 10, "nothing is kept when all records have ended")
+        #expect(machine.machine.usedMemory < used / 10, "nothing is retained once all views have ended")
         machine.checkInvariants()
     }
 
-    @Test func aRecordOutlivesItsMachine() throws {
-        var machine: TestMachine? = RecordTests.large()
+    @Test func viewOutlivesItsMachine() throws {
+        var machine: TestMachine? = StateViewTests.large()
         let digest = machine?.machine.digest()
         let record = try #require(machine?.machine.openView())
         machine?.run("DEL s")
@@ -267,8 +267,8 @@ struct RecordTests {
         #expect(record.digest == digest)
     }
 
-    @Test("Without the handing over of what changes, the record's own count of keys stops the process")
-    func aForgottenHookIsFound() async {
+    @Test("If a write bypasses copy-on-write, the view's key count check stops the process")
+    func missedCopyOnWriteHookIsDetected() async {
         await #expect(processExitsWith: .failure) {
             let machine = TestMachine()
             for number in 0..<50 { machine.run("SET k\(number) v") }

@@ -2,9 +2,9 @@ import Base
 import Database
 import Testing
 
-/// What was taken out for a client that does not get it goes back to its place.
-struct HandoverTests {
-    @Test func elementsGoBackWhereTheyWere() {
+/// An element that was popped for a client but never delivered is returned to its original position.
+struct PendingDeliveryTests {
+    @Test func undeliveredElementsReturnToTheirPositions() {
         let clients = WaitingClients()
         clients.run(9, "rpush l a b c d e f")
         clients.run(1, "blpop l 0")
@@ -21,8 +21,8 @@ struct HandoverTests {
         #expect(clients.run(9, "zrange z 0 -1 withscores") == "*6|$1|a|$1|1|$1|b|$1|9|$1|c|$3|inf")
     }
 
-    /// A worker finds what it was moved in its own list: nobody else may have it.
-    @Test func whatWasMovedStaysWhereItIs() {
+    /// A worker recovers a moved element from its own list, so no other client may get it.
+    @Test func movedElementIsNotReturned() {
         let clients = WaitingClients()
         clients.run(1, "blmove from to left right 0")
         clients.run(9, "rpush from x y")
@@ -31,7 +31,7 @@ struct HandoverTests {
         #expect(clients.run(9, "lrange to 0 -1") == "*1|$1|x")
     }
 
-    @Test func nothingGoesBackIntoADatabaseThatWasEmptied() {
+    @Test func elementIsNotReturnedToAFlushedDatabase() {
         let clients = WaitingClients()
         clients.run(9, "rpush l x")
         clients.run(1, "blpop l 0")
@@ -40,8 +40,8 @@ struct HandoverTests {
         #expect(clients.run(9, "dbsize") == ":0")
     }
 
-    /// The database was emptied after the client had the element.
-    @Test func whatWasTakenOutOfADatabaseThatIsEmptiedIsStillTheClients() {
+    /// The flush comes after the pop.
+    @Test func flushDoesNotCancelAPendingDelivery() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0")
         clients.run(9, "rpush l x y")
@@ -53,7 +53,7 @@ struct HandoverTests {
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|z")
     }
 
-    @Test func elementsGoBackToWhereTheirListIsAfterSwapdb() {
+    @Test func returnedElementsFollowTheirKeyAfterSwapdb() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0")
         clients.run(2, "bzpopmin s 0")
@@ -61,7 +61,7 @@ struct HandoverTests {
         clients.run(9, "zadd s 1 a 2 b")
         clients.run(9, "swapdb 0 1")
         clients.run(9, "swapdb 2 3")
-        // Of the other list of this name nothing was taken out.
+        // This is a different list with the same name, and nothing was popped from it.
         clients.run(9, "rpush l c")
         clients.run(9, "flushdb")
         clients.close(1)
@@ -72,12 +72,12 @@ struct HandoverTests {
         #expect(clients.run(9, "zrange s 0 -1") == "*2|$1|a|$1|b")
     }
 
-    @Test func whatIsConfirmedStays() {
+    @Test func confirmedDeliveryIsNotReturned() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0")
         clients.run(9, "rpush l x")
         #expect(clients.handovers.count == 1)
-        // Nobody else can say so.
+        // Another node can't confirm the delivery.
         clients.tell(.handedOver, node: 2, clients.handovers[0])
         clients.tell(.claim, clients.handovers[0], 1)
         #expect(clients.read(1) == "*2|$1|l|$1|xown")
@@ -88,7 +88,7 @@ struct HandoverTests {
         #expect(clients.read(1) == "gone")
     }
 
-    @Test func whatGoesBackServesTheNext() {
+    @Test func returnedElementServesTheNextBlockedClient() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0")
         clients.run(2, "blpop l 0")
@@ -98,7 +98,7 @@ struct HandoverTests {
         #expect(clients.read(2) == "*2|$1|l|$1|x")
     }
 
-    @Test func aNodesNewRunEndsItsClients() {
+    @Test func nodeRestartReturnsItsPendingDeliveries() {
         let clients = WaitingClients()
         clients.run(101, "blpop l 0")
         clients.run(102, "blpop l 0")
@@ -110,8 +110,8 @@ struct HandoverTests {
         #expect(clients.machine.waitingCommands == 0)
     }
 
-    /// A node that nothing is heard of keeps its clients' places, and what it may have handed over.
-    @Test func aSilentNodeIsPassedOver() {
+    /// An absent node's clients keep their queue positions, and the node keeps the elements that it may have delivered.
+    @Test func clientsOfAnAbsentNodeAreSkipped() {
         let clients = WaitingClients()
         clients.run(101, "blpop l 0")
         clients.run(102, "blpop l 0")
@@ -121,17 +121,17 @@ struct HandoverTests {
         let applied = clients.machine.appliedIndex.rawValue
         clients.run(9, "rpush l y")
         clients.absent(2, through: applied)
-        #expect(clients.read(1) == "*2|$1|l|$1|y", "what it can't have got is another's")
+        #expect(clients.read(1) == "*2|$1|l|$1|y", "an element that the node can't have delivered goes to another client")
         clients.run(9, "rpush l z")
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|z")
         clients.tell(.nodeBack, node: 2)
-        #expect(clients.run(9, "exists l") == ":0", "its client is served")
+        #expect(clients.run(9, "exists l") == ":0", "the returning node's client is served")
         clients.absent(2, through: 0)
-        #expect(clients.run(9, "lrange l 0 -1") == "*2|$1|x|$1|z", "it was silent for too long")
+        #expect(clients.run(9, "lrange l 0 -1") == "*2|$1|x|$1|z", "the node was absent for too long")
     }
 
-    /// What was said of a node before it was heard again does not count.
-    @Test func aNodeThatWasHeardSinceIsNotAbsent() {
+    /// An absence report is ignored if the node has proposed an item since.
+    @Test func staleAbsenceReportIsIgnored() {
         let clients = WaitingClients()
         clients.run(101, "blpop l 0")
         clients.run(102, "ping")

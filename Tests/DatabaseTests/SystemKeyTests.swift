@@ -7,8 +7,8 @@ import Testing
 @testable import Database
 @testable import Scripting
 
-/// What clients are in the middle of stands in the state, and comes back with it; what is damaged there is found before it is used.
-@Suite struct SystemRecordTests {
+/// In-progress client operations are stored as system keys and survive a reload. Corrupt ones are detected before use.
+@Suite struct SystemKeyTests {
     private static let words = [
         "blpop q 0", "brpop q r 1", "rpush q a b c", "lpush r x", "xreadgroup group g c block 0 streams x >", "xadd x * f v",
         "del x",
@@ -20,7 +20,7 @@ import Testing
         "zadd z 1 a", "bzpopmin z 0",
     ]
 
-    /// A state with records of all kinds.
+    /// A state with system keys of every kind.
     private static func clients() throws -> WaitingClients {
         let clients = WaitingClients(version: .third)
         let name: (UInt64) -> [[UInt8]] = { client in
@@ -67,15 +67,15 @@ import Testing
         for kind in SystemKeyKind.allCases { #expect(SystemTables.all.count { $0.kind == kind } == 1, "\(kind)") }
     }
 
-    @Test(.long) func damagedRecordsAreFoundOrHarmless() throws {
-        let clients = try SystemRecordTests.clients()
+    @Test(.long) func corruptSystemKeysAreDetectedOrHarmless() throws {
+        let clients = try SystemKeyTests.clients()
         let execution = clients.machine.execution
         execution.keepLibrary(
             Array("lib".utf8), ByteView("#!lua name=lib\nredis.register_function('f', function() return 1 end)"))
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachRecord(kind) { _, _, _ in count += 1 }
-            #expect(count > 0, "the state has a record of kind \(kind)")
+            #expect(count > 0, "the state has a system key of kind \(kind)")
         }
         let recorded = try clients.recorded()
         let bytes = recorded.view.array
@@ -94,7 +94,7 @@ import Testing
                 if clients.machine.isWaiting(reference) {
                     clients.close(client)
                 } else {
-                    clients.run(client, SystemRecordTests.words[random.index(below: SystemRecordTests.words.count)])
+                    clients.run(client, SystemKeyTests.words[random.index(below: SystemKeyTests.words.count)])
                 }
                 if random.chance(1, in: 8) { clients.advance(milliseconds: 2_000) }
             }

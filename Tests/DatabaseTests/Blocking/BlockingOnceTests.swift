@@ -2,12 +2,12 @@ import Base
 import Database
 import Testing
 
-/// KV.ONCE with commands that wait: one element for an id, however often and from wherever it is asked for.
-struct WaitingOnceTests {
-    @Test func whoAsksAgainGetsTheSameElement() throws {
+/// KV.ONCE with blocking commands: an id pops one element, however often and on whichever node it is retried.
+struct BlockingOnceTests {
+    @Test func retryGetsTheSameElement() throws {
         let clients = WaitingClients()
         #expect(clients.run(1, "kv.once a blpop l 0") == "")
-        #expect(clients.run(2, "kv.once a blpop l 0") == "", "sent again while the first still waits")
+        #expect(clients.run(2, "kv.once a blpop l 0") == "", "retried while the first attempt is still blocked")
         clients.run(3, "blpop l 0")
         try clients.reload()
         clients.run(9, "rpush l x")
@@ -18,10 +18,10 @@ struct WaitingOnceTests {
         #expect(clients.read(3) == "*2|$1|l|$1|y")
         #expect(clients.run(4, "kv.once a blpop l 0") == "*2|$1|l|$1|x")
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|z")
-        #expect(clients.handovers.count == 1, "what is kept for whoever asks again need not go back")
+        #expect(clients.handovers.count == 1, "an element that is stored for retries needs no pending delivery")
     }
 
-    @Test func whatIsThereIsTakenOnce() {
+    @Test func availableElementIsPoppedOnce() {
         let clients = WaitingClients()
         clients.run(9, "rpush l x y")
         #expect(clients.run(1, "kv.once a blpop l 0") == "*2|$1|l|$1|x")
@@ -30,8 +30,8 @@ struct WaitingOnceTests {
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|y")
     }
 
-    /// A node died with the first to ask, and nobody knows yet.
-    @Test func aNodeThatIsGoneHoldsNothingUp() {
+    /// The node of the first attempt has crashed, and the cluster has not removed its clients yet.
+    @Test func absentNodeDoesNotBlockARetry() {
         let clients = WaitingClients()
         clients.run(101, "kv.once a blpop l 0")
         clients.absent(2, through: 0)
@@ -42,7 +42,7 @@ struct WaitingOnceTests {
         #expect(clients.run(9, "lrange l 0 -1") == "*1|$1|y")
     }
 
-    @Test func aWaitThatEndsIsAReplyToo() {
+    @Test func timeoutReplyIsRepeated() {
         let clients = WaitingClients()
         clients.run(1, "kv.once a blpop l 1")
         clients.run(2, "kv.once a blpop l 1")
@@ -57,8 +57,8 @@ struct WaitingOnceTests {
         #expect(clients.run(2, "kv.once b blpop none 0") == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
     }
 
-    /// Whoever is gone before anything was carried out has not used the id.
-    @Test func aClosedConnectionUsesNothing() {
+    /// If the client disconnects before its command executes, the id stays unused.
+    @Test func disconnectWhileBlockedLeavesTheIDUnused() {
         let clients = WaitingClients()
         clients.run(1, "kv.once a blpop l 0")
         clients.close(1)
@@ -67,7 +67,7 @@ struct WaitingOnceTests {
         #expect(clients.run(2, "kv.once a rpop l") == "$1|x")
     }
 
-    @Test func anIdIsForOneCommand() {
+    @Test func idCannotBeReusedForAnotherCommand() {
         let clients = WaitingClients()
         clients.run(1, "kv.once a blpop l 0")
         #expect(
@@ -77,7 +77,7 @@ struct WaitingOnceTests {
         #expect(clients.read(1) == "*2|$1|l|$1|x")
     }
 
-    @Test func movesAndStreamsWaitToo() {
+    @Test func blmoveXreadAndBzpopminBlockToo() {
         let clients = WaitingClients()
         clients.run(1, "kv.once a blmove from to left right 0")
         clients.run(2, "kv.once b xread block 0 streams s $")

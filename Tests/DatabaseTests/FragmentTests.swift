@@ -5,12 +5,12 @@ import Testing
 
 @testable import Database
 
-/// Large commands that go through the log in pieces.
-@Suite struct PieceTests {
+/// Large commands that go through the log in fragments.
+@Suite struct FragmentTests {
     let machine = TestMachine()
     let words: [[UInt8]] = [Array("SET".utf8), Array("key".utf8), Array((0..<300).map { UInt8(truncatingIfNeeded: $0) })]
 
-    /// The items that a command becomes, each in a segment of its own, numbered from `first`.
+    /// Splits a command into items, one per segment, numbered from `first`.
     private func pieces(
         _ words: [[UInt8]], of bytes: Int, first: UInt64, owner: UInt32 = 1, incarnation: UInt64 = 1, database: Int = 3
     ) -> [[UInt8]] {
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 7, 100, 311])
-    func theLastPieceExecutesTheCommand(pieceBytes: Int) {
+    func lastFragmentExecutesTheCommand(pieceBytes: Int) {
         let segments = pieces(words, of: pieceBytes, first: 1)
         #expect(segments.allSatisfy { $0.withView { CommandBatch.validateBatch($0) } })
         let output = ByteBuffer()
@@ -52,14 +52,14 @@ import Testing
         #expect(machine.machine.pieces.memoryBytes == 0)
     }
 
-    @Test func allPiecesMayBeInOneEntryAndAreCountedOnce() {
+    @Test func duplicateFragmentsInOneEntryAreAppliedOnce() {
         let segments = pieces(words, of: 50, first: 1)
         #expect(machine.apply(machine.payload(segments + segments + [segments[2]])) == [UInt64(segments.count)])
-        // What was applied is not applied again in a later entry.
+        // A later entry doesn't apply them again.
         #expect(machine.apply(machine.payload(segments)) == [])
     }
 
-    @Test func piecesOfSeveralNodesDoNotMix() {
+    @Test func fragmentsOfDifferentNodesDoNotMix() {
         let mine = pieces(words, of: 50, first: 1)
         let others = pieces(
             [Array("SET".utf8), Array("other".utf8), [UInt8](repeating: 1, count: 500)], of: 50, first: 1, owner: 2)
@@ -69,7 +69,7 @@ import Testing
         #expect(strlen("key") == ":300\r\n" && strlen("other") == ":500\r\n")
     }
 
-    @Test func whatIsBegunIsPartOfTheStateUntilTheRunIsOver() {
+    @Test func partialCommandIsStateUntilItsIncarnationEnds() {
         let before = machine.machine.digest()
         let segments = pieces(words, of: 50, first: 1)
         machine.apply(machine.payload(Array(segments.prefix(3))))
@@ -79,21 +79,21 @@ import Testing
         other.apply(other.payload(Array(changed.prefix(3))))
         #expect(machine.machine.digest() != before && machine.machine.digest() != other.machine.digest())
         #expect(machine.machine.pieces.memoryBytes > 300)
-        // The node began again: the rest never comes.
+        // The node restarted, so the remaining fragments never arrive.
         machine.apply(machine.payload([machine.segment([(0, [Array("PING".utf8)])], first: 1, incarnation: 2)]))
         #expect(machine.machine.pieces.memoryBytes == 0)
         #expect(machine.apply(machine.payload(Array(segments.dropFirst(3)))) == [])
     }
 
     @Test(arguments: [1, 100, 1 << 20])
-    func aRecordHasWhatIsBegun(budget: Int) throws {
+    func viewContainsPartialCommands(budget: Int) throws {
         let mine = pieces(words, of: 50, first: 1)
         let others = pieces(
             [Array("SET".utf8), Array("other".utf8), [UInt8](repeating: 1, count: 500)], of: 50, first: 1, owner: 2)
         for index in 0..<4 { machine.apply(machine.payload([mine[index], others[index]])) }
         let record = try #require(machine.machine.openView())
         let digest = machine.machine.digest()
-        // More pieces come while the record is written: it has those that were there.
+        // More fragments arrive while the view is encoded. It contains only the earlier ones.
         let rest = machine.payload(Array(mine.dropFirst(4)) + Array(others.dropFirst(4)))
         let bytes = ByteBuffer()
         var index = 4
@@ -117,9 +117,9 @@ import Testing
         #expect(executed == 2 && loaded.keyCount(3) == 2 && loaded.pieces.memoryBytes == 0)
     }
 
-    @Test func piecesThatDoNotFitAreNeverExecuted() {
+    @Test func inconsistentFragmentsAreNeverExecuted() {
         let segments = pieces(words, of: 50, first: 1)
-        // Without the beginning; one left out; one too many bytes; the last one too short.
+        // First fragment missing; middle fragment missing; too many bytes; last fragment too short.
         for broken in [Array(segments.dropFirst()), [segments[0]] + segments.dropFirst(2), [segments[0], segments.last ?? []]] {
             let machine = TestMachine()
             let renumbered = broken.enumerated().map { index, segment in
@@ -132,13 +132,13 @@ import Testing
         }
     }
 
-    @Test func damagedPiecesNeverTrap() {
+    @Test func corruptFragmentsNeverTrap() {
         var random = RandomGenerator(seed: 3)
         for _ in 0..<3000 {
             let machine = TestMachine()
             for segment in pieces(words, of: 40, first: 1) {
                 var segment = segment
-                // Only the items: numbers and counts are the log's own.
+                // Corrupts only the items, because the log itself provides the numbers and counts.
                 if random.chance(1, in: 3) {
                     segment[28 + random.index(below: segment.count - 28)] ^= UInt8(1 + random.index(below: 255))
                 }

@@ -4,9 +4,9 @@ import Testing
 
 @testable import Database
 
-/// Deadlines of single fields: the log's time decides, and an expired field is gone whether it is removed yet or not.
-@Suite struct HashDeadlineTests {
-    @Test func deadlinesAreSetAskedAndDropped() {
+/// Hash field TTLs follow log time. An expired field is invisible even before it is removed.
+@Suite struct HashFieldExpiryTests {
+    @Test func fieldTTLsAreSetReadAndRemoved() {
         expect(
             TestMachine(),
             [
@@ -28,7 +28,7 @@ import Testing
             ])
     }
 
-    @Test func wrongWordsAreRefused() {
+    @Test func invalidArgumentsAreRejected() {
         let missing = "-ERR Mandatory argument FIELDS is missing or not at the right position"
         let mismatch = "-ERR The `numfields` parameter must match the number of arguments"
         expect(
@@ -57,8 +57,8 @@ import Testing
             ])
     }
 
-    /// With removal switched off expired fields stay where they are, and nobody sees them.
-    @Test(arguments: [false, true]) func expiredFieldsAreNotSeen(isLarge: Bool) {
+    /// With active expiry disabled, expired fields stay in memory but are invisible.
+    @Test(arguments: [false, true]) func expiredFieldsAreInvisible(isLarge: Bool) {
         let machine = TestMachine()
         machine.run("debug set-active-expire 0")
         if isLarge { machine.run("kv.set-parameter hash-max-listpack-entries 2") }
@@ -91,7 +91,7 @@ import Testing
             ])
     }
 
-    @Test func aHashWithoutFieldsLeftIsGone() {
+    @Test func hashWithOnlyExpiredFieldsIsInvisible() {
         let machine = TestMachine()
         machine.run("debug set-active-expire 0")
         machine.run("hset h a 1 b 2")
@@ -109,7 +109,7 @@ import Testing
             ])
     }
 
-    @Test func countingKeepsADeadlineAndSettingDropsIt() {
+    @Test func incrementKeepsAFieldTTLAndSetClearsIt() {
         expect(
             TestMachine(),
             [
@@ -121,14 +121,14 @@ import Testing
             ])
     }
 
-    @Test func theLogsTimeRemovesFieldsAndThenTheKey() {
+    @Test func activeExpiryRemovesFieldsAndThenTheKey() {
         let machine = TestMachine()
         machine.run("hset h a 1 b 2")
         machine.run("hpexpire h 100 fields 1 a")
         machine.run("hpexpire h 200 fields 1 b")
         #expect(machine.machine.nextDeadline == WallTime(microseconds: machine.now.microseconds + 100_000))
         machine.advance(milliseconds: 5000)
-        // A reader's clock is ahead: the fields are still there.
+        // The reader's clock is ahead. The fields still exist.
         #expect(machine.run("hpttl h fields 1 a") == "*1\r\n:1\r\n")
         machine.now.microseconds -= 4_900_000
         machine.tick()
@@ -140,7 +140,7 @@ import Testing
         machine.checkInvariants()
     }
 
-    @Test func removalIsBoundedAndGoesOn() {
+    @Test func activeExpiryIsBoundedPerEntryAndContinues() {
         let machine = TestMachine()
         let fields = (0..<5000).map { "f\($0)" }
         machine.run(["hset", "h"] + fields.flatMap { [$0, "v"] })
@@ -159,15 +159,15 @@ import Testing
         #expect(entries == 5 && machine.run("hgetall h") == "*2\r\n$5\r\nstays\r\n$1\r\nv\r\n")
     }
 
-    /// A small hash without deadlines is as large as ever.
-    @Test func hashesWithoutDeadlinesTakeNoMoreMemory() {
+    /// Support for field TTLs adds no memory to a small hash that has none.
+    @Test func hashWithoutFieldTTLsUsesNoExtraMemory() {
         let hash = HashValue()
         #expect(hash.memoryBytes == 32)
     }
 
-    /// Many commands on few keys, with fields that come and go: two machines with different forms of the hashes stay equal, and the
-    /// order of deadlines stays true.
-    @Test func anythingGoes() {
+    /// Runs many commands on a few keys. Two machines with different hash encodings stay equal, and the expiry index stays
+    /// consistent.
+    @Test func encodingsAgreeUnderRandomCommands() {
         let small = TestMachine(seed: 5)
         let large = TestMachine(seed: 5)
         large.run("kv.set-parameter hash-max-listpack-entries 3")

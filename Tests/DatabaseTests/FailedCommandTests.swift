@@ -6,15 +6,16 @@ import Testing
 
 @testable import Database
 
-/// Who is answered with an error may send the command again, or go another way: nothing has happened.
-@Suite struct RefusalTests {
-    /// Sequences of commands of all families, with wrong words among them.
+/// A command that fails has no effect, so the client can safely retry it.
+@Suite struct FailedCommandTests {
+    /// Runs sequences of commands of all families, some with invalid arguments.
     @Test(arguments: 0..<8) func anErrorChangesNothing(part: Int) {
         var refused: Set<String> = []
         for number in 0..<4 {
             let machine = TestMachine()
             var digest = machine.run("DEBUG DIGEST")
-            for step in CommandSequence(SequenceOptions(), number: 4 * part + number).steps where RefusalTests.isOfData(step) {
+            for step in CommandSequence(SequenceOptions(), number: 4 * part + number).steps
+            where FailedCommandTests.isDataCommand(step) {
                 let reply = machine.run(bytes: step.words)
                 let now = machine.run("DEBUG DIGEST")
                 if reply.first == UInt8(ascii: "-") {
@@ -24,17 +25,17 @@ import Testing
                 digest = now
             }
         }
-        #expect(refused.count > 30, "commands of many kinds are refused: \(refused.sorted())")
+        #expect(refused.count > 30, "many different commands must fail: \(refused.sorted())")
     }
 
-    /// Whether the state machine carries it out.
-    private static func isOfData(_ step: Step) -> Bool {
-        var isOfData = false
+    /// Whether the state machine executes the step.
+    private static func isDataCommand(_ step: Step) -> Bool {
+        var isDataCommand = false
         withArguments(step.words) { arguments in
             guard case .command(let command) = CommandTable.standard.resolve(arguments) else { return }
-            // What a script had done before its error stays.
-            isOfData = command.scope(of: arguments) != .local && !command.categories.contains(.scripting)
+            // A script keeps the writes that it made before its error.
+            isDataCommand = command.scope(of: arguments) != .local && !command.categories.contains(.scripting)
         }
-        return isOfData
+        return isDataCommand
     }
 }

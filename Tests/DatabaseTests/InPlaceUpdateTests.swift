@@ -5,9 +5,9 @@ import Testing
 
 @testable import Database
 
-/// Most changes touch one leaf and the counts above it, or the end of one list: they must leave what the long way would, and must not
-/// touch what somebody else has.
-@Suite struct ChangesInPlaceTests {
+/// Most updates touch only one leaf and the counts above it, or one end of a list. These fast paths must give the same result as
+/// the general path, and must not modify shared pages.
+@Suite struct InPlaceUpdateTests {
     private let seed: UInt64 = 7
 
     private func text(_ number: Int) -> [UInt8] { Array("member:\(number)".utf8) }
@@ -29,10 +29,10 @@ import Testing
         return tree
     }
 
-    /// One other owner, of the root, of a node or of a leaf: what it holds stays.
-    @Test(.long, arguments: [0, 1, 2]) func aSharedPageOfTheWayIsReplaced(level: Int) throws {
+    /// If the root, an inner node or a leaf has a second owner, that owner's content doesn't change.
+    @Test(.long, arguments: [0, 1, 2]) func sharedPageOnThePathIsCopied(level: Int) throws {
         var tree = tree(of: 6_000)
-        #expect(tree.root.level == 2, "a root, nodes and leaves")
+        #expect(tree.root.level == 2, "a root, inner nodes and leaves")
         for number in stride(from: 0, to: 6_000, by: 97) {
             let (key, bytes) = text(number).withView { (hash($0, seed: seed), $0.array) }
             var page = tree.root
@@ -49,7 +49,7 @@ import Testing
                 let put = bytes.withView { tree.put(key, KeyedElement($0), value: .empty) }
                 #expect(put == .replaced(valueBytes: bytes.count))
             default:
-                // The next key, which has its place beside it.
+                // The next key, which is stored beside it.
                 let put = [UInt8(1)].withView { tree.put(key + 1, KeyedElement($0), value: $0) }
                 #expect(put == .inserted)
             }
@@ -61,8 +61,8 @@ import Testing
         tree.root.release()
     }
 
-    /// Every way of emptying a tree: the first entry of a leaf, the last one, leaves and nodes that become small.
-    @Test(arguments: [0, 1, 2]) func treesAreEmptied(order: Int) {
+    /// Empties a tree from the front, from the back and at random, so that leaves and inner nodes underflow.
+    @Test(arguments: [0, 1, 2]) func treesCanBeEmptiedInAnyOrder(order: Int) {
         var tree = tree(of: 4_500)
         let highest = tree.root.level
         #expect(highest == 2)
@@ -80,8 +80,8 @@ import Testing
         tree.root.release()
     }
 
-    /// A leaf that is filled to its last byte, by inserting and by longer values.
-    @Test func leavesAreFilledToTheirEnd() {
+    /// Fills leaves to the last byte, by inserts and by growing values.
+    @Test func leavesCanBeFilledCompletely() {
         for valueBytes in [0, 1, 100, 254, 255, 1_000] {
             var tree = KeyedTree(hasValues: true)
             let value = [UInt8](repeating: 9, count: valueBytes)
@@ -100,8 +100,8 @@ import Testing
         }
     }
 
-    /// Pushing at both ends of both forms, over the boundary between them and over those of chunks, with copies that stay what they were.
-    @Test(arguments: [-2, -1, 1, 3, 100], [UInt64(1), 2]) func listsArePushed(limit: Int, seed: UInt64) {
+    /// Pushes at both ends in both encodings, across the conversion threshold and chunk boundaries. Copies must not change.
+    @Test(arguments: [-2, -1, 1, 3, 100], [UInt64(1), 2]) func listPushesMatchTheModel(limit: Int, seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         var limits = CollectionLimits()
         limits.listSize = limit
@@ -126,7 +126,7 @@ import Testing
             model.insert(bytes, at: atHead ? 0 : model.count)
             if random.chance(1, in: 40), let copy = list.copy() as? ListValue { copies.append((copy, model)) }
             if random.chance(1, in: 60) {
-                // Room at an end, and the way back to the small form.
+                // Frees space at one end, and may convert the list back to the compact encoding.
                 let count = random.index(below: random.chance(1, in: 4) ? model.count : min(model.count, 30))
                 let index = random.chance(1, in: 2) ? 0 : model.count - count
                 list.remove(from: index, count: count, limits: limits)
@@ -149,8 +149,8 @@ import Testing
         "sadd k 1 2 3", "sadd k a b 3", "sadd k \((0..<200).map { "m\($0)" }.joined(separator: " ")) a 3",
     ]
 
-    /// What is read where it lies is found in every form of a set, and nothing is opened for it.
-    @Test(arguments: forms) func membersAreFoundAtRest(make: String) {
+    /// In-place lookups work in every set encoding and don't open the value as an object.
+    @Test(arguments: forms) func membersAreFoundWithoutOpeningTheSet(make: String) {
         let machine = TestMachine()
         machine.run(make)
         let isBare = machine.run("object encoding k") != "$9\r\nhashtable\r\n"
@@ -164,7 +164,7 @@ import Testing
         }
         machine.run("expire k 10")
         machine.advance(milliseconds: 10_001)
-        // The log's time decides.
+        // Expiry follows log time.
         machine.run("set other v")
         #expect(machine.run("sismember k 3") == ":0\r\n" && machine.run("smismember k 3 3") == "*2\r\n:0\r\n:0\r\n")
         machine.run("set k v")
@@ -174,8 +174,8 @@ import Testing
         #expect(machine.run("lrem k 1 v").hasPrefix("-WRONGTYPE") && machine.run("get k") == "$1\r\nv\r\n")
     }
 
-    /// SDIFF, which makes no set of its answer, and SDIFFSTORE, which does, over sets of all forms and sizes.
-    @Test(arguments: [UInt64(1), 2, 3]) func differencesAgree(seed: UInt64) {
+    /// SDIFF doesn't build a result set and SDIFFSTORE does. Compares them across all encodings and sizes.
+    @Test(arguments: [UInt64(1), 2, 3]) func sdiffAgreesWithSdiffstore(seed: UInt64) {
         var random = RandomGenerator(seed: seed)
         for _ in 0..<60 {
             let machine = TestMachine()
@@ -204,8 +204,8 @@ import Testing
         }
     }
 
-    /// The last element that goes takes the key along, whichever way; and the record of the state has it.
-    @Test func theLastElementGoesUnderARecord() throws {
+    /// Removing the last element deletes the key, but an open point-in-time view still contains it.
+    @Test func openViewKeepsAKeyWhoseLastElementIsRemoved() throws {
         for (make, take, large) in [
             ("sadd k a", "srem k a", "sadd k"), ("hset k a 1", "hdel k a", "hset k"), ("rpush k a", "lrem k 1 a", "rpush k"),
             ("rpush k a", "lrem k -1 a", "rpush k"), ("rpush k a a", "lrem k 0 a", "lpush k"), ("sadd k 5", "srem k 5", "sadd k"),
@@ -213,7 +213,7 @@ import Testing
             let machine = TestMachine()
             machine.run(make)
             machine.run(large.split(separator: " ").map { $0 == "k" ? "big" : String($0) } + (0..<3_000).map { "x\($0)" })
-            let twin = RecordedRun.twin(of: machine)
+            let twin = StateViewRun.twin(of: machine)
             let record = try #require(machine.machine.openView())
             machine.run(take)
             #expect(machine.run("exists k") == ":0\r\n", "\(take)")

@@ -3,9 +3,9 @@ import Database
 import RESP
 import Testing
 
-/// Who waits is served in order, alike on all replicas.
-struct WaitingTests {
-    @Test func whoCameFirstIsServedFirst() {
+/// Blocked clients are served in arrival order, identically on all replicas.
+struct BlockingCommandTests {
+    @Test func blockedClientsAreServedInArrivalOrder() {
         let clients = WaitingClients()
         #expect(clients.run(1, "blpop l 0") == "")
         #expect(clients.run(2, "brpop k l 0") == "")
@@ -25,7 +25,7 @@ struct WaitingTests {
         #expect(clients.machine.awaitedKeys == 0)
     }
 
-    @Test func whoIsServedServesOthers() {
+    @Test func servingBlmoveWakesClientsBlockedOnItsDestination() {
         let clients = WaitingClients()
         clients.run(1, "blmove a b left right 0")
         clients.run(2, "brpoplpush b c 0")
@@ -34,7 +34,7 @@ struct WaitingTests {
         #expect(clients.read(1) == "$1|x")
         #expect(clients.read(2) == "$1|x")
         #expect(clients.read(3) == "*2|$1|c|$1|x")
-        // In a circle each is served once.
+        // In a cycle, each client is served once.
         clients.run(1, "blmove a b left right 0")
         clients.run(2, "blmove b a left right 0")
         clients.run(9, "rpush a x")
@@ -42,7 +42,7 @@ struct WaitingTests {
         #expect(clients.run(9, "lrange a 0 -1") == "*1|$1|x")
     }
 
-    @Test func onlyTheRightTypeWakes() {
+    @Test func onlyAKeyOfTheRightTypeWakesAClient() {
         let clients = WaitingClients()
         clients.run(1, "blpop k 0")
         clients.run(2, "bzpopmin k 0")
@@ -56,7 +56,7 @@ struct WaitingTests {
         clients.run(9, "rpush m x")
         clients.run(9, "rename m k")
         #expect(clients.read(1) == "*2|$1|k|$1|x")
-        // The others of a line are served when one can't be.
+        // If one client can't be served, the others in the queue still are.
         clients.run(9, "set t v")
         clients.run(1, "blmove l t left left 0")
         clients.run(2, "blmove l u left left 0")
@@ -65,7 +65,7 @@ struct WaitingTests {
         #expect(clients.read(2) == "$1|x")
     }
 
-    @Test func databasesThatAreSwappedServe() {
+    @Test func swapdbWakesBlockedClients() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0", database: 1)
         clients.run(9, "rpush l x")
@@ -74,7 +74,7 @@ struct WaitingTests {
         #expect(clients.read(1) == "*2|$1|l|$1|x")
     }
 
-    @Test func timeoutsAreReadAsRedisReadsThem() {
+    @Test func timeoutsAreParsedAsInRedis() {
         let clients = WaitingClients()
         for (text, reply) in [
             ("1e400", "-ERR timeout is out of range"), ("inf", "-ERR timeout is out of range"),
@@ -86,7 +86,7 @@ struct WaitingTests {
         #expect(clients.read(1) == "*-1")
     }
 
-    @Test func theLogsTimeEndsAWait() {
+    @Test func timeoutsFollowLogTime() {
         let clients = WaitingClients()
         clients.version = .three
         clients.run(1, "blpop l 0.0101")
@@ -94,7 +94,7 @@ struct WaitingTests {
         clients.advance(milliseconds: 10)
         #expect(clients.read(1) == "")
         #expect(clients.machine.nextDeadline == WallTime(microseconds: 1_700_000_000_011_000))
-        // Data that comes with the entry that ends the wait is another's.
+        // Data pushed by the entry that reaches the timeout goes to the next client.
         clients.now.microseconds += 1000
         clients.run(9, "rpush l x")
         #expect(clients.read(1) == "_")
@@ -106,7 +106,7 @@ struct WaitingTests {
         #expect(clients.machine.waitingCommands == 0)
     }
 
-    @Test func readersOfStreamsWaitForWhatIsNew() {
+    @Test func streamReadersBlockUntilNewEntriesArrive() {
         let clients = WaitingClients()
         clients.run(9, "xadd s 1-1 a 1")
         clients.run(9, "xgroup create s g $")
@@ -127,8 +127,8 @@ struct WaitingTests {
         #expect(clients.read(1) == "")
     }
 
-    /// A new entry is given to who came first in each group, and nobody else is looked at.
-    @Test func idleReadersCostNothing() throws {
+    /// A new entry goes to the first reader of each group, without a scan of all blocked readers.
+    @Test func xaddDoesNotScanIdleGroupReaders() throws {
         let clients = WaitingClients()
         for group in ["g", "h"] { clients.run(99, "xgroup create s \(group) $ mkstream") }
         for client in 1...40 as ClosedRange<UInt64> {
@@ -139,7 +139,9 @@ struct WaitingTests {
         func served() -> [UInt64] { (1...41).filter { clients.read($0) != "" } }
         clients.run(99, "xadd s 1 a b")
         #expect(served() == [1, 2, 41])
-        #expect(clients.machine.execution.statistics.waitersTried == 5, "and the next of each group, for whom there is nothing")
+        #expect(
+            clients.machine.execution.statistics.waitersTried == 5, "includes the next reader of each group, which finds no entry"
+        )
         clients.close(4)
         try clients.reload()
         clients.run(99, "eval redis.call('xadd',KEYS[1],2,'a','b')redis.call('xadd',KEYS[1],3,'a','b') 1 s")
@@ -148,8 +150,8 @@ struct WaitingTests {
         #expect(served() == Array(stride(from: 10, through: 40, by: 2)))
     }
 
-    /// As in Redis 7.2, also where another key woke it.
-    @Test func whoWaitsForSeveralKeysTakesFromTheFirstThatHoldsSomething() {
+    /// As in Redis 7.2, even if a different key woke the client.
+    @Test func multiKeyPopTakesFromTheFirstNonEmptyKey() {
         for (pop, push, value) in [
             ("blpop a b 0", "rpush", "x"), ("blmpop 0 2 a b left", "rpush", "x"), ("bzpopmin a b 0", "zadd", "1 x"),
         ] {
@@ -162,12 +164,12 @@ struct WaitingTests {
         }
     }
 
-    @Test func clientsAreUnblocked() {
+    @Test func clientUnblockWakesAClient() {
         let clients = WaitingClients()
         clients.run(1, "blpop l 0")
         clients.run(101, "blpop l 0")
         #expect(clients.run(9, "client unblock 2") == ":0")
-        #expect(clients.run(9, "client unblock 101") == ":0", "of another node")
+        #expect(clients.run(9, "client unblock 101") == ":0", "the client belongs to another node")
         #expect(clients.run(9, "client unblock 1 error") == ":1")
         #expect(clients.read(1) == "-UNBLOCKED client unblocked via CLIENT UNBLOCK")
         clients.run(1, "blpop l 0")
@@ -175,7 +177,7 @@ struct WaitingTests {
         #expect(clients.read(1) == "*-1")
     }
 
-    @Test func aStoredStateServesTheSameClients() throws {
+    @Test func blockedClientsSurviveAReload() throws {
         let clients = WaitingClients()
         clients.run(1, "blpop l k 0")
         clients.run(2, "blpop k 5")
@@ -194,10 +196,10 @@ struct WaitingTests {
         clients.run(9, "xadd s 1 a b")
         #expect(clients.read(3).hasPrefix("*1|*2|$1|s"))
         clients.close(4)
-        #expect(clients.run(9, "lrange other 0 -1") == "*1|$1|x", "what was handed over is known, too")
+        #expect(clients.run(9, "lrange other 0 -1") == "*1|$1|x", "pending deliveries survive too")
     }
 
-    @Test func limitsStandAtTheDoor() {
+    @Test func keyCountAndTimeoutAreCheckedBeforeBlocking() {
         let clients = WaitingClients()
         let keys = (0...Execution.keysPerWaiterMax).map { "k\($0)" }.joined(separator: " ")
         #expect(clients.run(1, "blpop \(keys) 0") == "-ERR a command may wait for 4096 keys at most, not for 4097")

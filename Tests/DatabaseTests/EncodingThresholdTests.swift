@@ -5,14 +5,14 @@ import Testing
 
 @testable import Database
 
-/// The borders that generators draw around, held against what values really look like when they are stored.
-@Suite struct FormBorderTests {
-    /// How a value is stored whose one element has so many bytes: its forms, and the bytes around those of the element.
+/// Checks the size thresholds that the generators use against the encodings that values really get.
+@Suite struct EncodingThresholdTests {
+    /// How a value with one element of a given size is stored: its encodings, and the overhead in bytes.
     private struct Look: Equatable {
         var forms: StoredForms
         var encoding: String
         var state: Int
-        /// Of a string alone: in others the element stands among others in a longer one.
+        /// Only for strings. In other types the element is embedded in a longer string.
         var dump: Int?
     }
 
@@ -30,9 +30,9 @@ import Testing
     }
 
     private static func look(_ type: ValueType, _ size: Int) throws -> Look {
-        // From version 4 on the head of a state holds the memory budget, whose length also changes with the size.
+        // From version 4 on, the state header holds the memory budget, whose length also changes with the size.
         let subject = TestMachine(version: .third)
-        // What can't be compressed, so that the length in a dump is the element's own.
+        // Incompressible bytes, so that the dump stores the element at its own length.
         var random = RandomGenerator(seed: UInt64(size))
         let element = (0..<size).map { UInt8(truncatingIfNeeded: random.next()) | ($0 == 0 ? 0x80 : 0) }
         let reply = subject.run(bytes: commands(type, element))
@@ -44,7 +44,7 @@ import Testing
         let dump = ByteBuffer()
         RDBEncoder(dump).append(entry)
         let found = try subject.machine.readBack()
-        // What frames the blocks is no form of a value.
+        // Block framing is not part of a value's encoding.
         var (blocks, offset) = (0, StateFormat.prefixBytes)
         while offset < bytes.count {
             offset += StateFormat.blockHeaderBytes + Int(bytes.view.integer(at: offset, as: UInt32.self))
@@ -56,7 +56,7 @@ import Testing
             dump: type == .string ? dump.count - size : nil)
     }
 
-    /// The sizes behind which something is stored in another way, between two sizes.
+    /// Returns the sizes between `low` and `high` after which the encoding changes.
     private static func changes(_ type: ValueType, _ low: (Int, Look), _ high: (Int, Look)) throws -> [Int] {
         if low.1 == high.1 { return [] }
         if low.0 + 1 == high.0 { return [low.0] }
@@ -66,32 +66,32 @@ import Testing
     }
 
     @Test(.long, arguments: ValueType.allCases)
-    func everySizeAtWhichAFormChangesIsABorder(type: ValueType) throws {
+    func everyEncodingChangeIsAListedThreshold(type: ValueType) throws {
         let borders = FormBorders(CollectionLimits()).bytes(of: type)
-        // Some sizes, and what lies between where these differ: a form that has ended does not begin again.
+        // Samples sizes, and bisects where neighbours differ. An encoding never reappears at a larger size.
         let sizes =
             Array(stride(from: 1, to: 320, by: 8)) + Array(stride(from: 320, to: 9000, by: 320))
             + Array(stride(from: 9000, to: FormBorders.bytesMax, by: 5000))
         var found: [Int] = []
-        var last = (1, try FormBorderTests.look(type, 1))
+        var last = (1, try EncodingThresholdTests.look(type, 1))
         for size in sizes.dropFirst() {
-            let next = (size, try FormBorderTests.look(type, size))
-            found += try FormBorderTests.changes(type, last, next)
+            let next = (size, try EncodingThresholdTests.look(type, size))
+            found += try EncodingThresholdTests.changes(type, last, next)
             last = next
         }
         #expect(found.count >= 3)
         for size in found { #expect(borders.contains(size), "a \(type.name) is stored otherwise from \(size + 1) bytes on") }
     }
 
-    /// Elements on both sides of every border, and of those that are too large to be drawn, come back as they were.
+    /// Covers both sides of every threshold, including those too large for the generators.
     @Test(.long, arguments: ValueType.allCases)
-    func elementsOfBorderSizesAreReadBack(type: ValueType) throws {
+    func elementsAtThresholdSizesRoundTrip(type: ValueType) throws {
         let large = [1 << 20, 2_097_151 - 5, 1 << 21]
         for border in FormBorders(CollectionLimits()).bytes(of: type) + large {
             for size in [border, border + 1] {
                 let subject = TestMachine()
                 let element = [UInt8](repeating: UInt8(ascii: "m"), count: size)
-                for words in [FormBorderTests.commands(type, element), FormBorderTests.commands(type, [0x61])] {
+                for words in [EncodingThresholdTests.commands(type, element), EncodingThresholdTests.commands(type, [0x61])] {
                     #expect(subject.run(bytes: words).first != UInt8(ascii: "-"))
                     _ = try subject.machine.readBack()
                 }
@@ -99,8 +99,8 @@ import Testing
         }
     }
 
-    /// A group that was told to have read as many entries as a number can say, and then reads one more.
-    @Test func aStreamWithAnyCountOfEntriesReadIsReadBack() throws {
+    /// A group whose ENTRIESREAD is Int64.max reads one more entry.
+    @Test func streamWithMaximumEntriesReadRoundTrips() throws {
         for command in [
             "XGROUP CREATE q g 0 MKSTREAM ENTRIESREAD 9223372036854775807", "XSETID q 0-0 ENTRIESADDED 9223372036854775807",
         ] {
@@ -116,7 +116,7 @@ import Testing
         }
     }
 
-    @Test func integersOfAllWidthsAreAmongTheBorders() {
+    @Test func thresholdsIncludeEveryIntegerWidth() {
         let integers = FormBorders.integers
         for last in [-1, 127, 4095, 32767, 8_388_607, Int64(Int32.max), -129, -4097, -32769, -8_388_609, Int64(Int32.min) - 1] {
             #expect(integers.contains(last), "\(last)")

@@ -3,15 +3,15 @@ import Database
 import RESP
 import Testing
 
-/// Long scripts stop after each stretch until the log says more, and all nodes end one at the same instruction.
-@Suite struct ScriptOrderTests {
+/// A long script pauses after each instruction quota until the log grants more, so all nodes kill it at the same instruction.
+@Suite struct ScriptQuotaTests {
     private static let stretch = 20_000
 
     private enum Order {
         case goOn(UInt64), end
     }
 
-    /// A payload with an order to the first script of the entry with index 1.
+    /// Builds a payload with a directive for the first script of the entry at index 1.
     private func payload(_ order: Order, script: UInt64 = 1) -> [UInt8] {
         let (notice, numbers): (Notice, [UInt64]) =
             switch order {
@@ -35,15 +35,15 @@ import Testing
     private struct Outcome: Equatable {
         var replies: String
         var digest: Digest?
-        /// Orders that were heard before the script was over.
+        /// The number of directives that were consumed before the script finished.
         var heard: Int
     }
 
-    /// Carries out an entry with these scripts; whenever one stands still, the next order is heard.
+    /// Applies an entry with these scripts, and supplies the next directive whenever a script pauses.
     private func play(_ scripts: [String], arguments: [String]? = nil, slice: Int, _ orders: [[UInt8]]) -> Outcome {
         let test = TestMachine()
         let machine = test.machine
-        machine.awaitOrders(afterEach: ScriptOrderTests.stretch)
+        machine.awaitOrders(afterEach: ScriptQuotaTests.stretch)
         let output = ByteBuffer()
         let evaluated = scripts.map { [$0, "0"] } + (arguments.map { [$0] } ?? [])
         let items = evaluated.map { (database: 0, words: (["EVAL"] + $0).map { Array($0.utf8) }) }
@@ -69,21 +69,21 @@ import Testing
         return Outcome(replies: output.view.text, digest: isOver ? machine.digest() : nil, heard: heard)
     }
 
-    @Test func aScriptGoesOnAsFarAsTheLogAllows() {
+    @Test func scriptRunsAsFarAsTheLogAllows() {
         let script = "for i = 1, 20000 do end return 'done'"
         let order = { payload(.goOn($0)) }
         #expect(play([script], slice: .max, []).digest == nil)
         for slice in [.max, 777] {
             let outcome = play([script], slice: slice, (2...9).map(order))
             #expect(outcome.replies == "$4\r\ndone\r\n" && (1...5).contains(outcome.heard), "\(outcome)")
-            // What was said before, or of another script, is no news.
+            // A directive that is stale, or is for another script, has no effect.
             #expect(play([script], slice: slice, [order(1), payload(.goOn(9), script: 2)]).digest == nil)
             #expect(play([script], slice: slice, [order(1), order(9)]).heard == 2)
         }
     }
 
-    /// What a script is given counts, too, and may take longer than a stretch.
-    @Test func longArgumentsMayTakeStretchesOfTheirOwn() {
+    /// Passing the arguments counts as work too, and may take more than one quota.
+    @Test func longArgumentsMayUseSeveralQuotas() {
         let words = ["return #ARGV[1]", "0", String(repeating: "x", count: 1 << 20)]
         for slice in [.max, 777] {
             let outcome = play([], arguments: words, slice: slice, (2...9).map { payload(.goOn($0)) })
@@ -91,8 +91,8 @@ import Testing
         }
     }
 
-    /// Scripts that write sooner or later: those that have not when the word comes are ended.
-    @Test func allEndAScriptAtTheSameInstruction() {
+    /// The scripts write at different points. Those that have not written when the kill arrives are ended.
+    @Test func allNodesKillAScriptAtTheSameInstruction() {
         let orders = [payload(.goOn(2)), payload(.end)] + (3...40).map { payload(.goOn($0)) }
         var ended = 0
         for count in stride(from: 20, through: 600, by: 29) {
