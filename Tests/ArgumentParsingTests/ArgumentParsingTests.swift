@@ -49,7 +49,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
         return nil
     }
 
-    @Test func defaultsAndValues() throws {
+    @Test func valuesOverrideDefaults() throws {
         let (action, values) = try #require(run("cluster up"))
         #expect(action == "up")
         #expect(values[Self.nodes] == 3 && values[Self.data] == "./data" && values[Self.mode] == .safe)
@@ -70,7 +70,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
         }
     }
 
-    @Test func positionalsAndTheRestOfTheLine() throws {
+    @Test func positionalsAndTrailingArgumentsAreParsed() throws {
         let (_, values) = try #require(run("cluster kill 2 because"))
         #expect(values[Self.node] == 2 && values[ifGiven: Self.note] == "because")
         #expect(try #require(run("cluster kill -2")).1[Self.node] == -2)
@@ -115,7 +115,7 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
                 """)
     }
 
-    @Test func helpAndVersion() {
+    @Test func helpAndVersionArePrinted() {
         #expect(message("--version") == "kv 1.0\n")
         #expect(message("cluster") == message("cluster --help") && message("cluster") == message("help cluster"))
         #expect(message("") == message("--help"))
@@ -163,5 +163,5 @@ private enum Mode: String, CaseIterable, ArgumentValue { case fast, safe }
     @Test(arguments: [
         ("./data", "./data"), ("my data", "'my data'"), ("", "''"), ("it's", #"'it'\''s'"#), ("a;b", "'a;b'"), ("über", "'über'"),
     ])
-    func suggestedWordsAreWhatAShellTakes(_ word: String, _ expected: String) { #expect(shellWord(word) == expected) }
+    func suggestedCommandsAreShellQuoted(_ word: String, _ expected: String) { #expect(shellWord(word) == expected) }
 }

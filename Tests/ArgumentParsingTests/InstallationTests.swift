@@ -1,7 +1,7 @@
 import ArgumentParsing
 import Testing
 
-/// The configuration file, the man page and completions follow from the declarations.
+/// The configuration file, the man page and the completions are generated from the declarations.
 @Suite struct InstallationTests {
     enum Speed: String, CaseIterable, ArgumentValue { case slow, quick }
     let id = Option<Int>("id", isRequired: true, help: "Who it is.")
@@ -61,7 +61,7 @@ import Testing
         }
     }
 
-    @Test func theTemplateAndThePageHaveEveryOption() throws {
+    @Test func configTemplateAndManPageListEveryOption() throws {
         let template = text(parse([], ["--generate", "config"]))
         let settings = template.split(separator: "\n").filter { !$0.hasPrefix("# ") }
         #expect(settings == ["#id <id>", "#secret <secret>", "#speed slow", "#quiet off"])

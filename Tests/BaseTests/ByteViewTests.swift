@@ -13,8 +13,8 @@ import Testing
         }
     }
 
-    /// Every place of every text, with near misses on both sides of it.
-    @Test func aByteFollowedByOthersIsFoundAtEveryPosition() {
+    /// Tries every position in every text, with near misses on both sides.
+    @Test func byteSequenceIsFoundAtEveryPosition() {
         var random = RandomGenerator(seed: 5)
         for length in 2..<200 {
             for rest in 1..<min(length, 20) {
@@ -71,8 +71,8 @@ import Testing
         #expect(parts == bytes.withView { CRC32C.checksum($0) })
     }
 
-    /// The processor's instruction and the tables give the same, from any address, of any length, continued or not.
-    @Test func bothWaysToTheChecksumAgree() {
+    /// The CPU instruction and the lookup tables agree for any alignment, length and initial value.
+    @Test func hardwareAndTableChecksumsAgree() {
         var random = RandomGenerator(seed: 32)
         let bytes = (0..<300).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         bytes.withView { view in
@@ -89,8 +89,8 @@ import Testing
 }
 
 @Suite struct ByteBufferTests {
-    /// What is written through an end is what is appended, also when the buffer grows under it.
-    @Test func anEndWritesAtTheEnd() {
+    /// Writing through `end` is the same as appending, even if the buffer grows meanwhile.
+    @Test func writingThroughEndAppends() {
         let buffer = ByteBuffer(capacity: 16)
         let end = buffer.end
         for round in 0..<10 {
@@ -154,10 +154,10 @@ import Testing
             } == nil)
     }
 
-    @Test func askingForMemoryReadsNothing() {
+    @Test func prefetchDoesNotAccessMemory() {
         let bytes = [UInt8](repeating: 7, count: 300)
         bytes.withView { prefetch($0.start, lines: 5) }
-        // Nobody's memory, and none at all.
+        // Memory that we don't own, and zero cache lines.
         prefetch(ByteView.empty.start, lines: 100)
         prefetch(ByteView.empty.start, lines: 0)
         #expect(bytes.allSatisfy { $0 == 7 })

@@ -3,8 +3,8 @@ import Testing
 @testable import Base
 
 @Suite struct CRC64Tests {
-    /// By carry-less products and by tables, whatever the length and what came before.
-    @Test func bothWaysGiveTheSame() {
+    /// Carry-less multiplication and the lookup tables agree for any length and initial value.
+    @Test func hardwareAndTableChecksumsAgree() {
         var random = RandomGenerator(seed: 64)
         let bytes = (0..<3000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         bytes.withView { view in

@@ -21,7 +21,7 @@ import Testing
         #expect(histogram.count == 10_000)
     }
 
-    @Test func extremesAndEmptinessHaveAnswers() {
+    @Test func emptyHistogramAndExtremeValuesAreHandled() {
         var histogram = DurationHistogram()
         #expect(histogram.percentile(0.5) == Nanoseconds(0))
         #expect(histogram.mean == Nanoseconds(0))
@@ -31,7 +31,7 @@ import Testing
         #expect(histogram.percentile(1) == Nanoseconds(.max))
     }
 
-    @Test func aMergeCountsBoth() {
+    @Test func mergeCombinesBothHistograms() {
         var a = DurationHistogram()
         var b = DurationHistogram()
         for value in 0..<100 as Range<UInt64> { a.record(Nanoseconds(value)) }

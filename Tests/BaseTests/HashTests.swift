@@ -2,8 +2,8 @@ import Base
 import Testing
 
 @Suite struct HashTests {
-    /// These values are part of the replicated state: they never change.
-    @Test func valuesAreWrittenDown() {
+    /// These values are part of the replicated state and must never change.
+    @Test func hashesMatchGoldenValues() {
         let bytes = (0..<100).map { UInt8($0) }
         let golden: [(count: Int, seed: UInt64, hash: UInt64)] = [
             (0, 0, 0xE7A6_D1FB_8A13_66F8),
@@ -29,8 +29,8 @@ import Testing
         }
     }
 
-    /// The word that makes a factor zero depends on the seed, so no fixed word makes the rest of a key irrelevant.
-    @Test func noWordSilencesTheOthers() {
+    /// The input word that makes a factor zero depends on the seed, so no fixed word makes the rest of a key irrelevant.
+    @Test func noFixedWordCancelsTheRestOfTheKey() {
         let constants: [UInt64] = [0xA076_1D64_78BD_642F, 0xE703_7ED1_A0B4_28DB, 0x8EBC_6AF0_9C88_C6E3]
         for seed in 1...20 as ClosedRange<UInt64> {
             for first in constants + constants.map({ $0 ^ seed }) {
@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test func everyBitSpreads() {
+    @Test func everyOutputBitFlipsAboutHalfTheTime() {
         var counts = [Int](repeating: 0, count: 64)
         let rounds = 4000
         for number in 0..<rounds as Range<Int> {

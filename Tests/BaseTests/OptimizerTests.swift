@@ -1,8 +1,8 @@
 import Base
 import Testing
 
-/// Holds the compiler to what `Package.swift` has to switch off for it (docs/decisions/0003-code-motion.md). Says something only at
-/// `-O`: `swift test -c release -Xswiftc -enable-testing`.
+/// Guards against the miscompilation that `Package.swift` works around (docs/decisions/0003-code-motion.md). It is meaningful
+/// only with `-O`: `swift test -c release -Xswiftc -enable-testing`.
 @Suite struct OptimizerTests {
     private struct Options {
         enum Unit { case seconds, milliseconds }

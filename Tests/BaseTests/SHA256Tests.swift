@@ -9,12 +9,12 @@ import Testing
         bytes.withView(SHA256.hash).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
-    @Test func everyLengthAroundTheBlocksHasItsHash() {
+    @Test func hashesMatchAcrossBlockBoundaries() {
         let hashes = (0..<200).flatMap { bytes($0).withView(SHA256.hash) }
         #expect(digest(hashes) == "ba7b0fcea7d10c06b855b43d2b4dce1e3e842fff6be0acefb0faf4f2dd05bb47")
     }
 
-    @Test func shortAndLongKeysHaveTheirHMAC() {
+    @Test func hmacMatchesForShortAndLongKeys() {
         let codes = (0..<200).flatMap { SHA256.hmac(key: bytes($0), message: bytes(199 - $0)) }
         #expect(digest(codes) == "602b712530d0061cfbdf27f15ef3079f2a5d914caaa2c637ac2e17c5a0216f05")
     }

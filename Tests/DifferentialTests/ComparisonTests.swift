@@ -2,7 +2,7 @@ import Base
 import Differential
 import Testing
 
-/// Gives prepared replies, in order.
+/// A stub server that returns prepared replies in order.
 private final class Script: Subject {
     private let replies: [String: [String]]
     private var asked: [String: Int] = [:]
@@ -22,9 +22,9 @@ private final class Script: Subject {
     }
 }
 
-/// The replies are written with `|` for line ends.
+/// Replies are written with `|` for CRLF.
 @Suite struct ComparisonTests {
-    /// What is wrong when a command is answered so by the two sides; nil when nothing is.
+    /// Returns the mismatch between the two replies to a command, or nil if they agree.
     private func mismatch(_ line: String, _ ours: String, _ theirs: String, before: [String: String] = [:]) throws -> Mismatch? {
         var mine = before.mapValues { [$0] }
         mine[line] = [ours]
@@ -42,7 +42,7 @@ private final class Script: Subject {
         ("httl h1 fields 2 a b", "*2|:100000|:-1", "*2|:-1|:100000"), ("httl h1 fields 1 a", "*1|:100000", "*1|:101000"),
         ("hpttl h1 fields 1 a", "*1|:100000000", "*1|:101000000"), ("httl h1 fields 1 a", "*1|:-1", "*2|:-1|:-1"),
         ("scan 7", "*2|$1|0|*0", "-ERR invalid cursor"), ("object encoding h1", "$10|listpackex", "$8|listpack"),
-    ]) func differencesAreSeen(line: String, ours: String, theirs: String) throws {
+    ]) func differencesAreDetected(line: String, ours: String, theirs: String) throws {
         #expect(try mismatch(line, ours, theirs, before: ["type t1": "+set"]) != nil)
     }
 
@@ -56,17 +56,17 @@ private final class Script: Subject {
         ("hexpiretime h1 fields 1 a", "*1|:4000000000", "*1|:4000000001"),
         ("object encoding h1", "$8|listpack", "$10|listpackex"),
         ("scan -1", "*2|$1|0|*0", "-ERR invalid cursor"), ("hscan h1 -1", "-ERR syntax error", "-ERR invalid cursor"),
-    ]) func whatRedisDoesNotPromiseIsAllowed(line: String, ours: String, theirs: String) throws {
+    ]) func unspecifiedDifferencesAreAllowed(line: String, ours: String, theirs: String) throws {
         #expect(try mismatch(line, ours, theirs, before: ["type t1": "+set"]) == nil)
     }
 
     @Test(arguments: [
-        // An element that is not there; too few; one twice; too many for a negative count.
+        // A missing element; too few elements; a duplicate; too many for a negative count.
         ("srandmember t1 2", "*2|$1|a|$1|x", "*2|$1|a|$1|b"), ("srandmember t1 2", "*1|$1|a", "*2|$1|a|$1|b"),
         ("srandmember t1 2", "*2|$1|a|$1|a", "*2|$1|a|$1|b"), ("srandmember t1 -1", "*2|$1|a|$1|b", "*1|$1|b"),
         ("srandmember t1", "$1|x", "$1|a"), ("spop t1 2", "*2|$1|a|$1|b", "*2|$1|a|$1|x"),
         ("hrandfield h1 1 withvalues", "*2|$1|a|$1|2", "*2|$1|a|$1|1"),
-    ]) func wrongChoicesAreSeen(line: String, ours: String, theirs: String) throws {
+    ]) func invalidRandomChoicesAreDetected(line: String, ours: String, theirs: String) throws {
         let before = ["smembers t1": "*3|$1|a|$1|b|$1|c", "hgetall h1": "*4|$1|a|$1|1|$1|b|$1|2"]
         #expect(try mismatch(line, ours, theirs, before: before) != nil)
     }
@@ -76,12 +76,12 @@ private final class Script: Subject {
         ("srandmember t1 -4", "*4|$1|a|$1|a|$1|a|$1|b", "*4|$1|b|$1|a|$1|c|$1|c"),
         ("srandmember t1", "$1|b", "$1|a"), ("srandmember t1 9", "*3|$1|a|$1|b|$1|c", "*3|$1|c|$1|a|$1|b"),
         ("hrandfield h1 1 withvalues", "*1|*2|$1|a|$1|1", "*1|*2|$1|b|$1|2"),
-    ]) func otherChoicesAreAllowed(line: String, ours: String, theirs: String) throws {
+    ]) func differentValidRandomChoicesAreAllowed(line: String, ours: String, theirs: String) throws {
         let before = ["smembers t1": "*3|$1|a|$1|b|$1|c", "hgetall h1": "*4|$1|a|$1|1|$1|b|$1|2"]
         #expect(try mismatch(line, ours, theirs, before: before) == nil)
     }
 
-    @Test func whatWasPoppedIsMadeTheSame() throws {
+    @Test func setsAreResynchronizedAfterSpop() throws {
         final class Recorder: Subject {
             var lines: [String] = []
             func begin(_ sequence: CommandSequence) throws(SubjectError) {}
@@ -100,7 +100,7 @@ private final class Script: Subject {
         #expect(recorder.lines == ["smembers t1", "spop t1", "sadd t1 a", "srem t1 b"])
     }
 
-    @Test func wholeScansAreCompared() throws {
+    @Test func completeScansAreCompared() throws {
         let pages = ["scan 0": ["*2|$1|7|*1|$1|a"], "scan 7": ["*2|$1|0|*2|$1|b|$1|a"]]
         func outcome(_ other: [String: [String]]) throws -> Mismatch? {
             try PairRun(coracle: Script(pages), peer: Script(other)).run(CommandSequence([Step("scan 0")])).mismatch
@@ -110,7 +110,7 @@ private final class Script: Subject {
         #expect(try outcome(["scan 0": ["-ERR invalid cursor"]]) != nil)
     }
 
-    @Test func orderByNameOverMixedScoresEndsTheSequence() throws {
+    @Test func lexRangeOverMixedScoresEndsTheSequence() throws {
         let line = "zremrangebylex x1 - +"
         let mixed = Script(["zrange x1 0 -1 withscores": ["*4|$1|a|$1|0|$1|b|$1|1"], line: [":1"], "get s1": ["$1|a"]])
         let other = Script([line: [":2"], "get s1": ["$1|b"]])

@@ -12,7 +12,7 @@ import Testing
         try String(contentsOf: PageTests.root.appending(path: "docs/reference/\(name)"), encoding: .utf8)
     }
 
-    /// `CORACLE_REWRITE=1 swift test --filter PageTests` writes the pages anew; read the difference before you commit it.
+    /// `CORACLE_REWRITE=1 swift test --filter PageTests` regenerates the pages. Review the diff before you commit it.
     @Test func commandPagesAreCurrent() throws {
         let reference = PageTests.root.appending(path: "docs/reference")
         let pages = CommandPages(.standard).pages
@@ -22,7 +22,7 @@ import Testing
         }
         for made in pages {
             let isCurrent = try page(made.path) == made.text
-            #expect(isCurrent, "\(made.path) is old: CORACLE_REWRITE=1 swift test --filter PageTests writes it again")
+            #expect(isCurrent, "\(made.path) is out of date: run CORACLE_REWRITE=1 swift test --filter PageTests")
         }
         let files = try FileManager.default.contentsOfDirectory(atPath: reference.appending(path: "commands").path)
         #expect(files.sorted() == pages.dropFirst().map { String($0.path.dropFirst("commands/".count)) }.sorted())
@@ -37,20 +37,20 @@ import Testing
         }
         for page in pages {
             let hasExample = page.text.contains("\n> ")
-            #expect(hasExample, "\(page.path) has no example: it belongs into CommandFamily.swift")
+            #expect(hasExample, "\(page.path) has no example: add one to CommandFamily.swift")
         }
     }
 
-    @Test func whatIsAbsentIsAbsent() {
+    @Test func commandsListedAsAbsentAreNotImplemented() {
         for name in AbsentCommands.all.flatMap(\.names) {
             let words = name.split(separator: "|").map { Array($0.utf8) }
             guard let command = words[0].withView({ CommandTable.standard.find($0) }) else { continue }
-            #expect(words.count == 2, "\(name) is there: it goes from the list")
-            #expect(!command.subcommands.contains { $0.fullName == name }, "\(name) is there: it goes from the list")
+            #expect(words.count == 2, "\(name) is implemented: remove it from the list")
+            #expect(!command.subcommands.contains { $0.fullName == name }, "\(name) is implemented: remove it from the list")
         }
     }
 
-    /// Rows of tables that begin with a name in backquotes: the name, and the commands of the second column.
+    /// Parses the table rows that begin with a name in backquotes. Maps each name to the commands in the second column.
     private func rows(_ text: String) -> [String: [String]] {
         var rows: [String: [String]] = [:]
         for line in text.components(separatedBy: "\n") where line.hasPrefix("| `") {
@@ -61,7 +61,7 @@ import Testing
         return rows
     }
 
-    @Test func theListOfDifferencesIsTheOneThatIsApplied() throws {
+    @Test func documentedDifferencesMatchTheAppliedOnes() throws {
         let written = rows(try page("differences.md"))
         var applied: [String: [String]] = [:]
         for difference in KnownDifference.all {

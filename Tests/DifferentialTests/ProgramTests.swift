@@ -2,10 +2,10 @@ import Foundation
 import LongTests
 import Testing
 
-/// The program itself, in processes of its own.
+/// Runs the kvdiff binary as a child process.
 @Suite(.serialized) struct ProgramTests {
-    /// Nothing but the log decides: the same log, with commands of all families, in two processes with other environments, time zones,
-    /// languages and hash seeds of the runtime gives the same replies and leads to the same state.
+    /// Replies and state depend only on the log. Two processes with different time zones, locales and runtime hash seeds apply
+    /// the same commands of all families and must agree.
     @Test(.long) func digestsDoNotDependOnTheEnvironment() throws {
         let arguments = ["--mode", "digest", "--sequences", "25", "--seed", "77"]
         let one = try Program(arguments, environment: ["TZ": "UTC", "LANG": "C", "SWIFT_DETERMINISTIC_HASHING": "1"])
@@ -15,12 +15,12 @@ import Testing
         #expect(one.code == 0 && two.code == 0)
         #expect(one.output == two.output)
         let lines = one.output.split(separator: "\n")
-        #expect(lines.count == 25 && Set(lines).count == 25, "a digest for each sequence, and all differ")
+        #expect(lines.count == 25 && Set(lines).count == 25, "each sequence has its own, distinct digest")
         #expect(try Program(["--mode", "digest", "--sequences", "25", "--seed", "78"], environment: [:]).output != one.output)
     }
 
-    /// The test above sees it when something else decides.
-    @Test func anOrderOfTheRuntimeIsFound() throws {
+    /// Shows that the test above detects nondeterminism.
+    @Test func dependenceOnRuntimeHashOrderIsDetected() throws {
         let arguments = ["--mode", "digest", "--sequences", "4", "--seed", "77", "--plant"]
         let one = try Program(arguments, environment: ["SWIFT_DETERMINISTIC_HASHING": "1"])
         let two = try Program(arguments)
@@ -28,33 +28,33 @@ import Testing
     }
 
     @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
-    func aRealRedisAnswersTheSame() throws {
+    func repliesMatchARealRedis() throws {
         let run = try Program(["--sequences", "20", "--seed", "5", "--json"])
         #expect(run.code == 0, "\(run.output)\(run.error)")
         #expect(run.output.contains("\"failures\":[]") && run.output.contains("\"sequences\":20,"))
     }
 
     @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
-    func aPlantedBugIsFoundAgainstARealRedis() throws {
+    func injectedBugIsDetectedAgainstARealRedis() throws {
         let run = try Program(["--sequences", "10", "--plant"])
         #expect(run.code == 0, "\(run.output)\(run.error)")
         #expect(run.output.contains("commands show it:") && run.output.contains("again: kvdiff --mode direct --seed 1 --first "))
     }
 
     @Test(.long, .enabled(if: Program.hasRedis, "redis-server is not installed"))
-    func severalConnectionsAreAnsweredAsByARealRedis() throws {
+    func multiConnectionRepliesMatchARealRedis() throws {
         let run = try Program(["--crowd", "--sequences", "5", "--length", "100"])
         #expect(run.code == 0, "\(run.output)\(run.error)")
         #expect(try Program(["--crowd", "--sequences", "5", "--length", "100", "--plant"]).code == 0)
     }
 
-    @Test func wrongUsageIsToldApart() throws {
+    @Test func usageAndConnectionErrorsHaveDistinctExitCodes() throws {
         #expect(try Program(["--family", "nosuch"]).code == 64)
         #expect(try Program(["--peer", "127.0.0.1:1"]).code == 69)
     }
 }
 
-/// kvdiff, run to its end.
+/// Runs kvdiff until it exits.
 private struct Program {
     let code: Int32
     let output: String
@@ -64,7 +64,7 @@ private struct Program {
         FileManager.default.isExecutableFile(atPath: $0)
     }
 
-    /// A locale with other letters and a decimal comma, where the machine has one.
+    /// A locale with non-ASCII letters and a decimal comma, if one is installed.
     static let foreignLocale: String = {
         for name in ["tr_TR.UTF-8", "de_DE.UTF-8", "fr_FR.UTF-8"] {
             if let locale = newlocale(1 << LC_NUMERIC, name, nil) {
@@ -77,7 +77,7 @@ private struct Program {
 
     init(_ arguments: [String], environment: [String: String] = [:]) throws {
         let process = Process()
-        let file: URL = try #require(Program.file, "kvdiff is built beside the tests")
+        let file: URL = try #require(Program.file, "kvdiff must be built next to the tests")
         process.executableURL = file
         process.arguments = arguments
         process.environment = ProcessInfo.processInfo.environment.merging(environment) { $1 }
@@ -95,7 +95,7 @@ private struct Program {
         code = process.terminationStatus
     }
 
-    /// kvdiff in the directory of the test bundle that runs.
+    /// The kvdiff binary in the directory of the running test bundle.
     private static var file: URL? {
         for argument in CommandLine.arguments where argument.contains(".xctest") {
             var url = URL(filePath: argument)

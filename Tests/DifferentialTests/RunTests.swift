@@ -4,11 +4,11 @@ import Differential
 import LongTests
 import Testing
 
-/// Two state machines against each other. They make other random choices, so the rules are exercised without a Redis.
+/// Compares two state machines. They make different random choices, so the comparison rules are tested without Redis.
 @Suite struct RunTests {
     private func pair() -> PairRun { PairRun(coracle: DirectSubject(), peer: DirectSubject(salt: 0x1234_5678)) }
 
-    @Test(.long) func twoMachinesWithOtherSeedsAgree() throws {
+    @Test(.long) func machinesWithDifferentSeedsAgree() throws {
         let run = pair()
         for number in 0..<150 {
             let outcome = try run.run(CommandSequence(SequenceOptions(), number: number))
@@ -17,9 +17,9 @@ import Testing
         }
     }
 
-    /// The planted bug: a length above three that is one too small. It is found, and what is left shows it with the commands that make the
-    /// collection, each with an element at least, and one that asks.
-    @Test func aPlantedBugIsFoundAndShrunk() throws {
+    /// The injected bug reports lengths above three as one too small. The shrunk sequence has only the commands that build the
+    /// collection, each adding at least one element, and one command that reads the length.
+    @Test func injectedBugIsDetectedAndShrunk() throws {
         let run = pair()
         run.plant = Plant.lengths
         var found = 0
@@ -40,7 +40,7 @@ import Testing
         #expect(found >= 5)
     }
 
-    /// Scripts that only failed would compare nothing.
+    /// If all scripts failed, the comparison would test nothing.
     @Test func scriptsGetRepliesOfEveryKind() throws {
         var options = SequenceOptions()
         options.family = "script"
@@ -60,8 +60,8 @@ import Testing
         #expect(failed * 3 < all * 2, "\(failed) of \(all) failed")
     }
 
-    /// The forms that a long run must have met are those that sequences do meet.
-    @Test(.long) func sequencesMeetTheFormsOfValues() throws {
+    /// The generated sequences reach the encodings that a long run is required to cover.
+    @Test(.long) func sequencesCoverTheValueEncodings() throws {
         let subject = DirectSubject()
         var forms = FormCounts(without: UnreachableForms.of(SequenceOptions()))
         for number in 0..<400 {

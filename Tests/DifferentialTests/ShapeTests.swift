@@ -6,27 +6,27 @@ import RESP
 import Testing
 
 @Suite struct ShapeTests {
-    @Test func everyDataCommandHasAShapeOrAReasonForNone() {
+    @Test func everyDataCommandHasAShapeOrAnExclusion() {
         #expect(
             ShapeTable.uncovered(.standard).isEmpty,
             "add shapes in Simulations/Differential/Shapes, or an exclusion with its reason")
     }
 
-    @Test func shapesAndExclusionsAreOfTheTable() {
+    @Test func shapesAndExclusionsNameExistingCommands() {
         #expect(ShapeTable.strangers(.standard).isEmpty)
         let shaped = Set(ShapeTable.families.flatMap { $0.shapes.map(\.fullName) })
         for (command, reason) in ShapeTable.exclusions { #expect(!shaped.contains(command) && !reason.isEmpty, "\(command)") }
     }
 
-    /// A command that nobody described is seen to be missing.
-    @Test func aCommandWithoutAShapeIsFound() {
+    /// Shows that the coverage check detects a missing shape.
+    @Test func commandWithoutAShapeIsDetected() {
         let planted = CommandDefinition(
             "planted", arity: 1, [.readonly], group: .generic, since: "1", complexity: "", summary: "",
             body: .read({ $0.reply.ok() }, reply: .replicated, work: .argumentsAndReply))
         #expect(ShapeTable.uncovered(CommandTable(families: [[planted]])) == ["planted"])
     }
 
-    @Test func aSequenceFollowsFromItsSeedAndNumber() {
+    @Test func sequenceIsDeterminedBySeedAndNumber() {
         var options = SequenceOptions()
         #expect(CommandSequence(options, number: 5) == CommandSequence(options, number: 5))
         #expect(CommandSequence(options, number: 5).steps != CommandSequence(options, number: 6).steps)
@@ -37,7 +37,7 @@ import Testing
         #expect(CommandSequence(options, number: 5).steps != before)
     }
 
-    @Test func everyShapeIsDrawn() {
+    @Test func everyShapeIsGenerated() {
         var drawn: Set<String> = []
         for number in 0..<400 {
             var options = SequenceOptions()
@@ -50,7 +50,7 @@ import Testing
         for family in ShapeTable.families { for shape in family.shapes { #expect(drawn.contains(shape.name), "\(shape.name)") } }
     }
 
-    @Test func deadlinesOfFieldsAreDrawnOnRequest() {
+    @Test func fieldTTLCommandsAreGeneratedOnRequest() {
         func names(_ options: SequenceOptions) -> Set<String> {
             Set((0..<20).flatMap { CommandSequence(options, number: $0).steps.map(\.name) })
         }
@@ -64,15 +64,15 @@ import Testing
         #expect(names(options).isSuperset(of: wanted))
     }
 
-    @Test func aFamilyAloneMeetsOnlyTheCommonOnes() {
+    @Test func familyOptionExcludesOtherFamilies() {
         var options = SequenceOptions()
         options.family = "hash"
         let names = Set(CommandSequence(options, number: 1).steps.map(\.name))
         #expect(names.contains("hset") && !names.contains("zadd") && !names.contains("lpush"))
     }
 
-    /// What a deadline is by its place is far off, long past, or followed by a pause: no reply hangs on how fast a machine is.
-    @Test(.long) func noDeadlinePassesBetweenTwoCommands() {
+    /// Each TTL argument is far in the future, long past, or followed by a pause, so no reply depends on the machine's speed.
+    @Test(.long) func noKeyExpiresBetweenTwoCommands() {
         let places = ["pexpire": 2, "expire": 2, "psetex": 2, "setex": 2, "restore": 2]
         for number in 0..<2000 {
             var options = SequenceOptions()

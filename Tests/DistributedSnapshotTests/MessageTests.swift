@@ -32,18 +32,18 @@ import Testing
 
     private func decode(_ bytes: [UInt8]) -> SnapshotMessage? { bytes.withView { SnapshotMessage.decode($0) } }
 
-    @Test(arguments: messages) func whatIsEncodedIsDecoded(message: SnapshotMessage) {
+    @Test(arguments: messages) func messagesRoundTrip(message: SnapshotMessage) {
         #expect(decode(message.encoded()) == message)
     }
 
-    @Test(arguments: messages) func cutShortOrTooLongItIsRefused(message: SnapshotMessage) {
+    @Test(arguments: messages) func truncatedOrOverlongMessageIsRejected(message: SnapshotMessage) {
         let bytes = message.encoded()
         for count in 0..<bytes.count { #expect(decode(Array(bytes.prefix(count))) == nil) }
         #expect(decode(bytes + [0]) == nil)
     }
 
-    /// What a damaged message decodes to has one form only: its own encoding.
-    @Test(arguments: messages) func everyByteFlippedIsRefusedOrMeansItself(message: SnapshotMessage) {
+    /// Encodings are canonical: if a corrupt message decodes, it encodes to the same bytes again.
+    @Test(arguments: messages) func everyBitFlipIsRejectedOrCanonical(message: SnapshotMessage) {
         let bytes = message.encoded()
         for place in bytes.indices {
             for bit in 0..<8 {
@@ -54,7 +54,7 @@ import Testing
         }
     }
 
-    @Test func anotherVersionIsRefused() {
+    @Test func unknownVersionIsRejected() {
         var bytes = Self.messages[0].encoded()
         bytes[0] = 2
         #expect(decode(bytes) == nil)

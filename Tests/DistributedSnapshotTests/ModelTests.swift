@@ -5,9 +5,10 @@ import Testing
 
 @testable import DistributedSnapshot
 
-/// Random histories: every cut is what a cut must be, and whoever breaks the algorithm on purpose is found.
+/// Random histories: every cut is consistent, and deliberate violations of the algorithm are detected.
 ///
-/// `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter DistributedSnapshotTests` runs other seeds than the usual few hundred.
+/// `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter DistributedSnapshotTests` runs other seeds than the
+/// default few hundred.
 @Suite struct ModelTests {
     private var seeds: ClosedRange<UInt64> {
         let words = ProcessInfo.processInfo.environment["CORACLE_MODEL_SEEDS"]?.split(separator: ":") ?? []
@@ -35,7 +36,7 @@ import Testing
                 }
             }
         }
-        // The histories are worth something.
+        // The histories must cover the interesting cases.
         #expect(outcomes[.complete, default: 0] > 100)
         #expect(strict > 50 && inFlight > 100)
         if crashes { #expect(outcomes[.partial, default: 0] > 20 && lost > 10) }

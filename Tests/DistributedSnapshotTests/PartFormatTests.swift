@@ -3,7 +3,7 @@ import Testing
 
 @testable import DistributedSnapshot
 
-/// What of a part is stored, in the version that is written and in the one before.
+/// The stored format of a part, in the current and the previous version.
 @Suite struct PartFormatTests {
     private func bytes(_ part: SnapshotPart, version: UInt32 = 2) -> [UInt8] {
         let buffer = ByteBuffer()
@@ -31,15 +31,15 @@ import Testing
 
     private func decode(_ bytes: [UInt8]) -> SnapshotPart? { bytes.withView { SnapshotPart(decoding: $0) } }
 
-    @Test func whatIsEncodedIsDecodedWithItsTimes() { #expect(decode(bytes(part())) == part()) }
+    @Test func partRoundTripsWithItsTimestamps() { #expect(decode(bytes(part())) == part()) }
 
-    @Test func theVersionBeforeHasNoTimes() {
+    @Test func version1HasNoTimestamps() {
         var old = part()
         old.endedAfter = nil
         #expect(decode(bytes(part(), version: 1)) == old)
     }
 
-    @Test func otherVersionsAndWhatIsCutAreRefused() {
+    @Test func unknownVersionsAndTruncatedPartsAreRejected() {
         let good = bytes(part())
         for version: UInt8 in [0, 3] {
             var other = good

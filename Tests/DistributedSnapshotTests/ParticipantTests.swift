@@ -16,7 +16,7 @@ import Testing
         if let first, let again, let back { #expect(first < again && again < back) }
     }
 
-    @Test func twoNodesAndTwoRunsNeverMakeTheSameID() {
+    @Test func idsAreUniqueAcrossNodesAndIncarnations() {
         var ids: Set<SnapshotID> = []
         for node in UInt32(1)...20 {
             for incarnation in UInt64(1)...20 {
@@ -56,7 +56,7 @@ import Testing
         }
     }
 
-    @Test func aBadRequestIsRefusedAtTheDoor() {
+    @Test func invalidRequestIsRejected() {
         var one = participant()
         #expect(refusal(&one) { $0.participants = [] } == .noParticipants)
         #expect(refusal(&one) { $0.timeLimit = Nanoseconds(0) } == .timeLimitOutOfRange)
@@ -69,15 +69,15 @@ import Testing
         #expect(value1.isEmpty && value2.isEmpty)
     }
 
-    @Test func tooManyAtOnceAreRefused() {
+    @Test func concurrentSnapshotsAreLimited() {
         var one = participant { $0.recordingsMax = 2 }
         #expect(refusal(&one) { _ in } == nil)
         #expect(refusal(&one) { _ in } == nil)
         #expect(refusal(&one) { _ in } == .tooManyOpen(limit: 2))
     }
 
-    /// A node alone: no channels, nothing to hold, complete as soon as it is stored.
-    @Test func aNodeAloneIsACluster() throws {
+    /// A single node has no channels and holds no replies. The snapshot is complete as soon as its part is stored.
+    @Test func singleNodeCompletesASnapshot() throws {
         var one = participant()
         let id = try one.initiate(
             SnapshotRequest(participants: [NodeID(1)]), now: Now(instant: Instant(nanoseconds: 0), wall: wall(1)))
@@ -97,7 +97,7 @@ import Testing
         #expect(manifest.outcome == .complete && manifest.isStrict && effects.last == .ended(id, .complete))
     }
 
-    // MARK: What comes
+    // MARK: Incoming messages
 
     private func linked(_ edit: (inout SnapshotOptions) -> Void = { _ in }) -> SnapshotParticipant {
         var one = participant(edit)
@@ -125,7 +125,7 @@ import Testing
         }
     }
 
-    @Test func nothingIsBelievedBeforeTheOpening() {
+    @Test func inputBeforeTheOpeningResetsTheLink() {
         var one = linked()
         let value4 = one.frameArrived(from: NodeID(2), colour: .none, bytes: .empty)
         #expect(value4 == .refuse)
@@ -135,7 +135,7 @@ import Testing
         #expect(resets(take(.runs([]), &other)))
     }
 
-    @Test func whatIsMalformedResetsTheLinkOnce() {
+    @Test func malformedMessageResetsTheLinkOnce() {
         var one = linked()
         one.messageArrived(from: NodeID(2), payload: ByteView("nonsense"), now: Instant(nanoseconds: 0))
         let value6 = one.takeEffects()
@@ -153,7 +153,7 @@ import Testing
         #expect(resets(take(opening(), &one)))
     }
 
-    @Test func aMarkerThatComesTwiceCountsOnce() {
+    @Test func duplicateMarkerCountsOnce() {
         var one = linked()
         _ = take(opening(), &one)
         var marker = MessageTests.marker
@@ -178,7 +178,7 @@ import Testing
         return marker
     }
 
-    @Test func aTimeLimitOfAnotherNodeIsBoundedByOnesOwn() {
+    @Test func remoteTimeLimitIsCappedByTheLocalOne() {
         var one = linked { $0.timeLimitMax = .milliseconds(100) }
         _ = take(opening(), &one)
         var marker = marker(of: NodeRun(NodeID(2), Incarnation(1)))
@@ -191,7 +191,7 @@ import Testing
         #expect(effects == [.ended(marker.id, .unknown)])
     }
 
-    /// The initiator knows a newer run of the peer than the one whose last frames are still coming: they are in flight.
+    /// The initiator knows a newer incarnation of the peer. The old incarnation's frames that still arrive count as in flight.
     @Test func aStaleChannelIsRecordedOnce() {
         var one = linked()
         var late = marker(of: NodeRun(NodeID(2), Incarnation(5)))
@@ -218,8 +218,8 @@ import Testing
             ])
     }
 
-    /// A peer that has forgotten the snapshot can't say whether it recorded: the channel is not taken for exact.
-    @Test func aSenderThatForgotEndsARecordingInexactly() throws {
+    /// A peer that has forgotten the snapshot can't say whether it recorded, so the channel's content is marked inexact.
+    @Test func channelIsInexactIfTheSenderForgotTheSnapshot() throws {
         var one = linked()
         _ = take(opening(), &one)
         let id = try one.initiate(
@@ -233,7 +233,7 @@ import Testing
         #expect(part.summary.sources == [IncomingSource(from: NodeID(2), end: .unknown)] && !part.summary.isStrict)
     }
 
-    @Test func recordingsOfAllSnapshotsTogetherAreLimited() throws {
+    @Test func totalRecordedBytesAreLimited() throws {
         var one = linked {
             $0.channelBytesMax = 100
             $0.recordedBytesMax = 150
@@ -251,7 +251,7 @@ import Testing
         #expect(one.recordedBytes == 0)
     }
 
-    @Test func memoryOfEndedSnapshotsIsBounded() throws {
+    @Test func historyOfEndedSnapshotsIsBounded() throws {
         var one = participant { $0.endedMax = 3 }
         for _ in 0..<10 {
             let id = try one.initiate(
@@ -265,7 +265,7 @@ import Testing
         _ = one.takeEffects()
     }
 
-    @Test func aRecordThatFailsIsNamed() throws {
+    @Test func manifestReportsAFailedRecording() throws {
         var one = participant()
         let id = try one.initiate(
             SnapshotRequest(participants: [NodeID(1)]), now: Now(instant: Instant(nanoseconds: 0), wall: wall(1)))

@@ -18,9 +18,9 @@ import Testing
             ("GET /health HTTP/1.0\n\n", .get, "/health"),
             ("GET /%2e%2e/ HTTP/1.0\r\nContent-Length: 0\r\n\r\n", .get, "/%2e%2e/"),
         ])
-    func aRequestIsRead(_ text: String, _ method: HTTPRequest.Method, _ path: String) {
+    func requestIsParsed(_ text: String, _ method: HTTPRequest.Method, _ path: String) {
         #expect(parse(text) == .request(HTTPRequest(method, path: path)))
-        // However it is cut.
+        // The result is the same wherever the input is split.
         var parser = HTTPRequestParser()
         for count in 1..<text.utf8.count {
             #expect(Array(text.utf8.prefix(count)).withView { parser.next(in: $0) } == .incomplete)
@@ -40,9 +40,9 @@ import Testing
             ("GET / HTTP/1.0\r\nContent-Length: 1\r\n\r\n", .body), ("GET / HTTP/1.0\r\nContent-Length: -1\r\n\r\n", .malformed),
             ("GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", .body),
         ])
-    func whatIsNoneIsRefused(_ text: String, _ refusal: HTTPRefusal) { #expect(parse(text) == .refusal(refusal)) }
+    func invalidRequestsAreRejected(_ text: String, _ refusal: HTTPRefusal) { #expect(parse(text) == .refusal(refusal)) }
 
-    @Test func theHeadHasALimit() {
+    @Test func headerSizeIsLimited() {
         let line = "GET /\(String(repeating: "a", count: HTTPRequestParser.headBytesMax)) HTTP/1.0\r\n\r\n"
         #expect(parse(line) == .refusal(.head))
         #expect(parse(String(line.prefix(HTTPRequestParser.headBytesMax))) == .refusal(.head))
@@ -51,7 +51,7 @@ import Testing
         #expect(parse(many) == .refusal(.head))
     }
 
-    @Test func aResponseSaysHowLongItIs() {
+    @Test func responseHasAContentLength() {
         let output = ByteBuffer()
         HTTPResponse(.methodNotAllowed, "n\u{e9}").write(to: output)
         let text = output.view.text

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// The rules of the house that a machine can keep. Each rule has a planted violation, so that none is blind.
+/// Project rules that can be checked automatically. Tests with deliberate violations show that the rules detect them.
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
@@ -40,21 +40,21 @@ import Testing
         ],
     ]
 
-    /// Words that a pure module never needs, with the reason why.
+    /// Patterns that are banned in pure modules, each with its reason.
     static let bannedInPure: [(pattern: String, reason: String)] = [
-        (#"\.random\("#, "randomness comes in by parameter"),
-        (#"\.random(Element|Elements)\("#, "randomness comes in by parameter"),
-        (#"\bshuffled?\("#, "randomness comes in by parameter"),
-        (#"SystemRandomNumberGenerator"#, "randomness comes in by parameter"),
-        (#"\b(ContinuousClock|SuspendingClock|Date\(|clock_gettime)"#, "time comes in by parameter"),
+        (#"\.random\("#, "pass randomness as a parameter"),
+        (#"\.random(Element|Elements)\("#, "pass randomness as a parameter"),
+        (#"\bshuffled?\("#, "pass randomness as a parameter"),
+        (#"SystemRandomNumberGenerator"#, "pass randomness as a parameter"),
+        (#"\b(ContinuousClock|SuspendingClock|Date\(|clock_gettime)"#, "pass the time as a parameter"),
         (#"\bObjectIdentifier\("#, "addresses differ from run to run"),
         (#"\bHasher\(|\.hashValue\b"#, "the standard hash differs from process to process"),
         (#"\bFloat80\b"#, "it exists on one architecture only"),
-        (#"(?<!")\b(async|await)\b(?!")|\bTask\s*[{.]|\bactor\s+[A-Z]"#, "the order of steps must be ours"),
+        (#"(?<!")\b(async|await)\b(?!")|\bTask\s*[{.]|\bactor\s+[A-Z]"#, "scheduling must be deterministic"),
         (#"^\s*print\("#, "a pure module does no output"),
     ]
 
-    /// Words that no code of ours has.
+    /// Patterns that are banned in all code.
     static let bannedEverywhere: [(pattern: String, reason: String)] = [
         (#"\btry!"#, "handle the error"),
         (#"\bas!"#, "use a checked cast"),
@@ -62,7 +62,8 @@ import Testing
         (#"^\s*(open|public)\s+(final\s+)?(class|struct|enum|protocol|func|var|let|init|extension)"#, "use `package`"),
     ]
 
-    /// Types that are handed between threads by a discipline that the compiler can't see. Each says so where it stands.
+    /// Files with types that are shared between threads by a protocol that the compiler can't check. Each type documents its
+    /// protocol.
     static let uncheckedSendable: Set<String> = [
         "Sources/Posix/Pacemaker.swift",
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Situation.swift",
@@ -115,30 +116,30 @@ import Testing
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
             LintTests.pure.map { "Sources/\($0)" } + ["Simulations/Simulator", "Simulations/Differential"])
-        #expect(files.count > 20, "the files are found")
+        #expect(files.count > 20, "the source files must be found")
         let found = files.flatMap { LintTests.violations($0, LintTests.bannedInPure) }
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 
-    @Test func nothingBannedIsAnywhere() throws {
+    @Test func bannedPatternsAreNotUsed() throws {
         let found = try Tree.files(["Sources", "Simulations"]).flatMap { LintTests.violations($0, LintTests.bannedEverywhere) }
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 
-    @Test func uncheckedSendabilityIsListed() throws {
+    @Test func uncheckedSendableTypesAreListed() throws {
         for file in try Tree.files(["Sources", "Simulations"]) where !LintTests.uncheckedSendable.contains(file.path) {
             let found = LintTests.violations(
-                file, [(#"@unchecked Sendable|nonisolated\(unsafe\)"#, "list it, with its discipline")])
+                file, [(#"@unchecked Sendable|nonisolated\(unsafe\)"#, "list the file in uncheckedSendable")])
             #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
         }
     }
 
-    @Test func noWorkIsLeftInNotes() throws {
+    @Test func noUnfinishedWorkMarkersRemain() throws {
         let note = try NSRegularExpression(pattern: "\\b(" + "TO" + "DO|FIX" + "ME|XX" + "X)\\b")
         for file in try Tree.files(["Sources", "Simulations", "Tests"]) {
             let text = file.lines.joined(separator: "\n")
             let found = note.firstMatch(in: text, range: NSRange(text.startIndex..., in: text))
-            #expect(found == nil, "\(file.path): finish it or file it")
+            #expect(found == nil, "\(file.path): finish the work or file an issue")
         }
     }
 
@@ -148,18 +149,18 @@ import Testing
         }
     }
 
-    @Test func everyModuleTellsItsStory() throws {
+    @Test func everyPureModuleHasAnOverview() throws {
         for module in LintTests.pure {
             let path = Tree.root.appending(path: "Sources/\(module)/\(module).swift")
             let text = try String(contentsOf: path, encoding: .utf8)
             let story = text.components(separatedBy: "\n").filter { $0.hasPrefix("//") }
-            #expect(story.count >= 5, "Sources/\(module)/\(module).swift opens with what the module owns and never does")
+            #expect(story.count >= 5, "Sources/\(module)/\(module).swift must open with an overview of the module")
         }
     }
 
-    // MARK: planted violations
+    // MARK: deliberate violations
 
-    @Test func theRulesSeeWhatTheyForbid() {
+    @Test func rulesDetectViolations() {
         let planted = SourceFile(
             path: "Sources/Base/Planted.swift",
             lines: [

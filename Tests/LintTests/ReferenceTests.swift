@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// What pages and comments point to is there: files and headings of links, and files that are named by their topic.
+/// References in docs and comments must resolve: linked files and headings, and names of source files.
 @Suite struct ReferenceTests {
     /// All pages, by their paths from the root.
     private static func pages() throws -> [String: String] {
@@ -14,17 +14,17 @@ import Testing
         return pages
     }
 
-    /// The name by which a link finds a heading.
+    /// The anchor that links use for a heading.
     private static func anchor(_ heading: Substring) -> String {
         let words = heading.drop { $0 == "#" }.trimmingCharacters(in: .whitespaces).lowercased()
         return String(
             words.filter { $0.isLetter || $0.isNumber || $0 == " " || $0 == "-" || $0 == "_" }.map { $0 == " " ? "-" : $0 })
     }
 
-    /// Links of a page that lead nowhere. Those to other sites are not looked at.
+    /// Returns a page's broken links. External links are not checked.
     private static func deadLinks(_ path: String, in pages: [String: String]) throws -> [String] {
         let expression = try NSRegularExpression(pattern: #"\]\(([^)\s]+)\)"#)
-        // What stands between lines of ``` is no text.
+        // Skips fenced code blocks.
         let text = (pages[path] ?? "").components(separatedBy: "```").enumerated().filter { $0.offset % 2 == 0 }.map(\.element)
             .joined()
         var dead: [String] = []
@@ -44,7 +44,7 @@ import Testing
         return dead
     }
 
-    /// Names of files by their topic, in backquotes, that no file has.
+    /// Returns the topic file names in backquotes that match no file.
     private static func missingFiles(_ text: String, _ names: Set<String>) throws -> [String] {
         let expression = try NSRegularExpression(pattern: "`([A-Z][A-Za-z]+\\+[A-Z][A-Za-z]+)`")
         return expression.matches(in: text, range: NSRange(text.startIndex..., in: text)).compactMap { match in
@@ -52,14 +52,14 @@ import Testing
         }.filter { !names.contains($0) }
     }
 
-    @Test func linksLeadSomewhere() throws {
+    @Test func linksResolve() throws {
         let pages = try ReferenceTests.pages()
-        #expect(pages.count > 20, "the pages are found")
+        #expect(pages.count > 20, "the pages must be found")
         let dead = try pages.keys.sorted().flatMap { try ReferenceTests.deadLinks($0, in: pages) }
         #expect(dead.isEmpty, "\(dead.joined(separator: "\n"))")
     }
 
-    @Test func namedFilesAreThere() throws {
+    @Test func referencedFilesExist() throws {
         let sources = try Tree.files(["Sources", "Simulations", "Tests"])
         let names = Set(sources.map { URL(filePath: $0.path).deletingPathExtension().lastPathComponent })
         let texts =
@@ -70,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func whatIsDeadIsSeen() throws {
+    @Test func brokenReferencesAreDetected() throws {
         let pages = [
             "README.md":
                 "[a](docs/nowhere.md) [b](#start) [c](#no-such-part) [d](docs/design.md#start) [e](Package.swift)\n## Start\n",

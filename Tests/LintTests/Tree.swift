@@ -1,6 +1,6 @@
 import Foundation
 
-/// The Swift files of the repository, for the rules of the house.
+/// A Swift file of the repository, as the lint rules see it.
 struct SourceFile {
     /// From the root of the repository: "Sources/Base/Base.swift".
     let path: String
@@ -8,7 +8,7 @@ struct SourceFile {
 
     /// "Base" for Sources/Base/…, "Simulator" for Simulations/Simulator/….
     var module: String { path.split(separator: "/").dropFirst().first.map(String.init) ?? "" }
-    /// What is left of a line without a comment at its end. (Good enough: no string here holds two slashes but addresses.)
+    /// The line without its trailing comment. This is a heuristic, but only URLs have two slashes in our strings.
     static func code(_ line: String) -> String {
         guard let comment = line.range(of: "//") else { return line }
         return String(line[..<comment.lowerBound])

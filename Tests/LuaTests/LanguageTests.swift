@@ -2,7 +2,7 @@ import Testing
 
 @testable import Lua
 
-/// What programs print.
+/// Runs Lua programs and checks their output.
 @Suite struct LanguageTests {
     @Test(arguments: [
         ("print(1 + 2 * 3 ^ 2 - -4 / 2, 7 % 3, -7 % 3, 7 % -3)", "21\t1\t2\t-2"),
@@ -26,12 +26,12 @@ import Testing
         ("print(table.concat({1, 2, 'x'}, ', '), unpack({1, 2, 3}, 2))", "1, 2, x\t2\t3"),
         ("goto = 1 print(goto)", "1"),
     ])
-    func programsPrint(_ program: String, _ line: String) throws {
+    func programsPrintTheExpectedOutput(_ program: String, _ line: String) throws {
         let found = try LuaProgram.run(program)
         #expect(found.last == line || found.first == line, "\(found)")
     }
 
-    @Test func coroutinesAndErrorsMeet() throws {
+    @Test func coroutinesPassValuesAndErrors() throws {
         let program = """
             local co = coroutine.create(function(a, b)
               local c = coroutine.yield(a + b)
@@ -76,7 +76,7 @@ import Testing
         #expect(try LuaProgram.run("local x = {}\n" + program, budget: 1) == first)
     }
 
-    @Test func sortingKeepsTheOrderOfTheLanguage() throws {
+    @Test func sortBehavesAsInLua() throws {
         let program = """
             local t = {} for i = 1, 200 do t[i] = (i * 7919) % 31 end
             table.sort(t) local ok = true for i = 2, #t do ok = ok and t[i - 1] <= t[i] end print(ok)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Lua
 
-/// Runs programs as the stand-alone interpreter does, with a `print` whose output is kept.
+/// Runs programs as the stand-alone interpreter does, and captures the output of `print`.
 enum LuaProgram {
     final class Output {
         var bytes: [UInt8] = []
@@ -36,13 +36,13 @@ enum LuaProgram {
         try Array(source.utf8).withView { text in try Array(name.utf8).withView { try engine.compile(text, name: $0) } }
     }
 
-    /// What a program prints. An error that nobody catches is the last line.
+    /// Returns the lines that a program prints. An uncaught error is the last line.
     static func run(_ source: String, name: String = "@test", budget: Int = 1 << 30, limits: Limits = Limits()) throws -> [String]
     {
         try measure(source, name: name, limits: limits) { budget }.lines
     }
 
-    /// The same with a budget for each part of the run, and with the instructions that it counted.
+    /// Like `run`, but takes a budget for each slice and also returns the instruction count.
     static func measure(
         _ source: String, name: String = "@test", limits: Limits = Limits(), budget: () -> Int
     ) throws -> (lines: [String], instructions: Int) {
@@ -72,8 +72,8 @@ enum LuaProgram {
         return (output.lines + (last.map { [$0] } ?? []), instructions)
     }
 
-    /// Runs something with the stack of a process's first thread. Those of tests have a sixteenth of it, too little for a source
-    /// that nests as deeply as it may where nothing is optimized.
+    /// Runs `body` on a stack as large as the main thread's. Test threads have a sixteenth of that, which is too small for the
+    /// deepest allowed nesting in a debug build.
     static func onLargeStack(_ body: @escaping @Sendable () throws -> [String]) throws -> [String] {
         let done = DispatchSemaphore(value: 0)
         let box = Box()

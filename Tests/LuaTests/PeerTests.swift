@@ -6,7 +6,7 @@ import Testing
 
 /// Generated programs give the same output, or the same error, here and in Debian's `lua5.1`.
 ///
-/// `CORACLE_LUA_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter PeerTests` runs other seeds than the usual few.
+/// `CORACLE_LUA_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter PeerTests` runs other seeds than the default ones.
 @Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/lua5.1"))) struct PeerTests {
     static func peer(_ program: String, in directory: URL) throws -> [String] {
         let process = Process()
@@ -28,7 +28,7 @@ import Testing
                 ? [] : [failure.replacingOccurrences(of: "/usr/bin/lua5.1: ", with: "").trimmingCharacters(in: .newlines)])
     }
 
-    @Test(.long, arguments: [false, true]) func generatedProgramsGiveTheSame(isWide: Bool) throws {
+    @Test(.long, arguments: [false, true]) func generatedProgramsAgreeWithLua(isWide: Bool) throws {
         let directory = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString)
         try FileManager.default.createDirectory(at: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: directory) }
@@ -38,7 +38,7 @@ import Testing
             let kept = FileManager.default.temporaryDirectory.appending(path: "lua-\(isWide ? "wide-" : "")\(seed).lua")
             try Data(program.utf8).write(to: kept)
             let expected = try PeerTests.peer(program, in: directory)
-            // With small budgets the run pauses in the middle of everything.
+            // A small budget makes the run pause at many different points.
             let found = try LuaProgram.run(program, name: "@program.lua", budget: seed % 2 == 0 ? 1 << 30 : 50)
             if expected == found {
                 try FileManager.default.removeItem(at: kept)

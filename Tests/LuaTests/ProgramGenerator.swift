@@ -1,8 +1,8 @@
 import Base
 
-/// Writes programs over the whole language from a seed. They end, and what they print depends neither on addresses nor on the
-/// order of `pairs`. Types are left to chance, so that many expressions fail: each statement runs in a `pcall`, and its message
-/// is part of the output.
+/// Generates programs that cover the whole language from a seed. They terminate, and their output depends neither on addresses
+/// nor on the order of `pairs`. Types are random, so many expressions fail. Each statement runs in a `pcall`, and its error
+/// message is part of the output.
 struct ProgramGenerator {
     private var random: RandomGenerator
     private var scopes: [[String]] = [[]]
@@ -12,7 +12,7 @@ struct ProgramGenerator {
     private var names = 0
     private var isVariadic = false
 
-    /// Whether closures in loops, coroutines, methods and computed keys are among it.
+    /// Whether to include closures in loops, coroutines, methods and computed keys.
     private let isWide: Bool
 
     init(seed: UInt64, isWide: Bool) {
@@ -129,7 +129,7 @@ struct ProgramGenerator {
             loops = 0
             isVariadic = random.chance(1, in: 3)
             line("local function \(name)(\((parameters + (isVariadic ? ["..."] : [])).joined(separator: ", ")))")
-            // No recursion without end.
+            // Prevents infinite recursion.
             line(" calls = calls + 1 if calls > 500 then error('many calls') end")
             block(2, declaring: parameters)
             scopes.append(parameters)
@@ -155,7 +155,7 @@ struct ProgramGenerator {
         }
     }
 
-    /// Functions that share a variable of a loop, which some leave early.
+    /// Closures that share a loop variable. Some of the loops exit early.
     private mutating func closures() {
         let (made, variable, inner) = (fresh(), fresh(), fresh())
         line("local \(made) = {}")
@@ -224,7 +224,7 @@ struct ProgramGenerator {
 
     private mutating func expression(_ level: Int = 0) -> String {
         if level > 3 { return atom() }
-        // With more kinds of expressions there would be no end.
+        // With more kinds of expressions, the recursion would otherwise not terminate.
         let inner = isWide ? level + 1 : 0
         switch random.index(below: isWide ? 24 : 20) {
         case 20:
@@ -260,6 +260,6 @@ struct ProgramGenerator {
 }
 
 extension String {
-    /// Without "..." where there is none.
+    /// Removes "..." from the expression in a function that is not variadic.
     fileprivate func replacingDots(_ isVariadic: Bool) -> String { isVariadic ? self : "()" }
 }

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Lua
 
-/// Limits, pauses and what lasts between runs.
+/// Limits, pauses, and the state that persists between runs.
 @Suite struct RunTests {
     private static func limits(instructions: Int = 1_000_000, bytes: Int = 1 << 22) -> Limits {
         var limits = Limits()
@@ -19,7 +19,7 @@ import Testing
         "repeat until false", "for i = 1, 1e300 do end", "local t = {} for k in function() return 1 end do end",
         "while true do pcall(error) end",
     ])
-    func aRunEndsAtItsInstructions(_ program: String) throws {
+    func runStopsAtTheInstructionLimit(_ program: String) throws {
         #expect(try LuaProgram.run(program, limits: RunTests.limits()) == ["exceeded: instructions"])
     }
 
@@ -28,12 +28,12 @@ import Testing
         "local t = {} for i = 1, 1e9 do t[i] = i end", "pcall(function() local t = {} while true do t = {t, t} end end)",
         "local f = function() end while true do local g = f f = function() return g end end",
     ])
-    func aRunEndsAtItsMemory(_ program: String) throws {
+    func runStopsAtTheMemoryLimit(_ program: String) throws {
         let lines = try LuaProgram.run(program, limits: RunTests.limits(instructions: 1 << 40))
         #expect(lines == ["exceeded: memory"] || lines == ["test:1: string length overflow"])
     }
 
-    @Test(.long) func garbageIsNoMemory() throws {
+    @Test(.long) func garbageDoesNotCountTowardsTheMemoryLimit() throws {
         let program = """
             local keep = {} for i = 1, 100 do keep[i] = {i} end
             for i = 1, 200000 do local t = {i, {i}} local s = 'text' .. i local f = function() return t end end
@@ -43,7 +43,7 @@ import Testing
         #expect(try LuaProgram.run(program, budget: 100, limits: RunTests.limits(instructions: 1 << 40)) == ["5050"])
     }
 
-    @Test func weakTablesForget() throws {
+    @Test func weakTablesDropCollectedEntries() throws {
         let program = """
             local t = setmetatable({}, {__mode = 'v'}) local kept = {} t[1] = kept t.a = {} t.b = 'text'
             collectgarbage() print(t[1] == kept, t.a, t.b)
@@ -53,7 +53,7 @@ import Testing
         #expect(try LuaProgram.run(program) == ["true\tnil\ttext", "1\t2"])
     }
 
-    @Test func runsFindWhatWasThereBefore() throws {
+    @Test func everyRunStartsFromTheSameState() throws {
         let engine = try LuaProgram.engine(LuaProgram.Output())
         _ = try engine.evaluate(ByteView("shared = {n = 1, list = {1, 2}}"), name: ByteView("=set-up"), [])
         let script = try LuaProgram.compile(
@@ -71,7 +71,7 @@ import Testing
             #expect(values[0].number == 2 && values[1].number == 3 && values[2].string?.text == "table: 0x7f0000000020")
             engine.end()
         }
-        // A run that is given up leaves nothing, either.
+        // An abandoned run leaves no changes either.
         engine.begin(seed: 0)
         engine.call(script.function, with: [])
         _ = engine.resume(budget: 50)
@@ -80,7 +80,7 @@ import Testing
         #expect(table?.get(engine.heap.findName("n"), engine.heap).number == 1)
     }
 
-    @Test func sealedGlobalsStayAsTheyAre() throws {
+    @Test func sealedGlobalsAreReadOnly() throws {
         let engine = try LuaProgram.engine(LuaProgram.Output())
         engine.seal(engine.globals)
         let cases = [
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    @Test func aHostSeesTheErrorAndItsPlace() throws {
+    @Test func hostGetsTheErrorAndItsLine() throws {
         let engine = try LuaProgram.engine(LuaProgram.Output())
         // As redis.call does: an error is a table with the field "err".
         let fail = engine.makeFunction { call throws(Failure) in
@@ -119,7 +119,7 @@ import Testing
         engine.begin(seed: 0)
         engine.call(script.function, with: [])
         guard case .failed(let error) = engine.resume(budget: 1000) else {
-            Issue.record("the script fails")
+            Issue.record("the script must fail")
             return
         }
         #expect(error.table?.get(engine.heap.makeString("err"), engine.heap).string?.text == "ERR no such key")
@@ -132,14 +132,14 @@ import Testing
         let library = try LuaProgram.compile("local c = 10 return function() c = c + 1 return c end", engine)
         engine.beginLibrary(seed: 0)
         engine.call(library.function, with: [])
-        guard case .finished(let results) = engine.resume(budget: 1000) else { Issue.record("the library loads"); return }
+        guard case .finished(let results) = engine.resume(budget: 1000) else { Issue.record("the library must load"); return }
         let functions = Array(results)
         let unit = engine.endLibrary(keeping: functions)
         for _ in 0..<3 {
             engine.begin(seed: 0)
             engine.call(functions[0], with: [])
-            // Every run begins with what the library left.
-            guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the function runs"); return }
+            // Every run starts from the state that the library had after loading.
+            guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the function must run"); return }
             #expect(values.first?.number == 11)
             engine.end()
         }
@@ -147,17 +147,17 @@ import Testing
         engine.discard(library)
     }
 
-    @Test func pausesCostNothing() throws {
+    @Test func pausesDoNotChangeTheResult() throws {
         let program = "local n = 0 for i = 1, 5000 do n = n + #tostring(i) end print(n, collectgarbage('count'))"
         let whole = try LuaProgram.run(program)
         for budget in [1, 7, 100] { #expect(try LuaProgram.run(program, budget: budget) == whole) }
     }
 
-    /// Cut anywhere, a run prints the same, counts the same, and ends at the same limit.
-    @Test(.long, arguments: 1...UInt64(24)) func aRunIsTheSameInAnyParts(_ seed: UInt64) throws {
+    /// Wherever a run is paused, it has the same output and instruction count, and stops at the same limit.
+    @Test(.long, arguments: 1...UInt64(24)) func slicingDoesNotChangeARun(_ seed: UInt64) throws {
         var generator = ProgramGenerator(seed: seed, isWide: true)
         let text = generator.program()
-        // Garbage for collections in the middle.
+        // Creates garbage, so that collections happen during the run.
         let program = "local kept = {} for i = 1, 3000 do kept[i % 100] = {i, 'text' .. i} end " + text
         for instructions in [1 << 40, 60_000, 3_000 + Int(seed) * 97] {
             let limits = RunTests.limits(instructions: instructions, bytes: 1 << 20)
@@ -170,14 +170,14 @@ import Testing
         }
     }
 
-    /// Where a run is past its limit when a collection begins, it ends behind that, whether the host lets it finish in one go or not.
+    /// If a collection takes a run past its limit, the run stops after the collection, whether or not the host pauses it.
     @Test func aLimitHoldsWhileGarbageIsCollected() throws {
         let program = "local kept = {} for i = 1, 60000 do kept[i] = {i} end"
         let engine = try LuaProgram.engine(LuaProgram.Output())
         let unit = try LuaProgram.compile(program, engine)
         engine.begin(seed: 1)
         engine.call(unit.function, with: [])
-        // The collection counts by the memory in use.
+        // A collection is charged in proportion to the memory in use.
         var (before, behind) = (0, 0)
         while case .paused = engine.resume(budget: 100), !engine.isCollecting { before = engine.instructionsUsed }
         behind = engine.instructionsUsed
@@ -219,7 +219,7 @@ import Testing
                 engine.end()
                 return
             default:
-                Issue.record("the script ends")
+                Issue.record("the script must finish")
                 engine.end()
                 return
             }
@@ -241,7 +241,7 @@ import Testing
             "false\ttest:1: cannot resume running coroutine"
         ),
     ])
-    func whatNestsWithoutEndFails(_ program: String, _ line: String) throws {
+    func unboundedNestingFails(_ program: String, _ line: String) throws {
         let source =
             "local rep = function(s, n) local t = {} for i = 1, n do t[i] = s end return table.concat(t) end "
             + program.replacing("('('):rep(300)", with: "rep('(', 300)")

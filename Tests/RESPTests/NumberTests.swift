@@ -7,7 +7,7 @@ import Testing
         ("0", 0), ("1", 1), ("-1", -1), ("10", 10), ("9223372036854775807", Int64.max), ("-9223372036854775808", .min),
         ("999999999999999999", 999_999_999_999_999_999),
     ])
-    func integersAreRead(_ text: String, _ value: Int64) {
+    func integersAreParsed(_ text: String, _ value: Int64) {
         #expect(bytes(text).withView { parseInteger($0) } == value)
         #expect(String(value) == text)
     }
@@ -17,9 +17,9 @@ import Testing
         "-9223372036854775809",
         "18446744073709551616", "99999999999999999999", "100000000000000000000", "1\0", "--1",
     ])
-    func whatIsNoIntegerIsRefused(_ text: String) { #expect(bytes(text).withView { parseInteger($0) } == nil) }
+    func invalidIntegersAreRejected(_ text: String) { #expect(bytes(text).withView { parseInteger($0) } == nil) }
 
-    @Test func unsignedReachesItsEdge() {
+    @Test func unsignedIntegersAreParsedUpToTheMaximum() {
         #expect(bytes("18446744073709551615").withView { parseUnsigned($0) } == .max)
         #expect(bytes("18446744073709551616").withView { parseUnsigned($0) } == nil)
         #expect(bytes("-1").withView { parseUnsigned($0) } == nil)
@@ -37,7 +37,7 @@ import Testing
         ("3.0e-22", 3.0e-22),
         ("1152921504606846977", 1152921504606846976), ("17.976931348623157e307", 1.7976931348623157e308),
     ])
-    func doublesAreRead(_ text: String, _ value: Double) {
+    func doublesAreParsed(_ text: String, _ value: Double) {
         #expect(bytes(text).withView { parseDouble($0) }?.bitPattern == value.bitPattern)
     }
 
@@ -46,7 +46,7 @@ import Testing
         "1_0", "1e400",
         "-1e400", "1e-400", "0x1p5000", "--1", "+-1", "1\0", "١",
     ])
-    func whatIsNoDoubleIsRefused(_ text: String) { #expect(bytes(text).withView { parseDouble($0) } == nil) }
+    func invalidDoublesAreRejected(_ text: String) { #expect(bytes(text).withView { parseDouble($0) } == nil) }
 
     @Test func negativeZeroIsKept() {
         #expect(bytes("-0").withView { parseDouble($0) }?.bitPattern == (-0.0).bitPattern)
@@ -64,9 +64,9 @@ import Testing
         (0.0012345678, "0.0012345678"), (.infinity, "inf"), (-.infinity, "-inf"), (.nan, "nan"),
         (2.5e15 + 0.5, "2500000000000000.5"),
     ])
-    func doublesAreWrittenAsRedisDoes(_ value: Double, _ text: String) { #expect(formatDouble(value) == text) }
+    func doublesAreFormattedAsInRedis(_ value: Double, _ text: String) { #expect(formatDouble(value) == text) }
 
-    @Test func everyDoubleReadsBack() {
+    @Test func everyDoubleRoundTrips() {
         var random = RandomGenerator(seed: 42)
         for _ in 0..<50_000 {
             let value = Double(bitPattern: random.next())
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    /// As many digits as 64 bits hold, more than a double does: rounded once, as the standard library does.
+    /// A 64-bit significand has more digits than a double. It must be rounded only once, as in the standard library.
     @Test func manyDigitsAreRoundedOnce() {
         var random = RandomGenerator(seed: 8)
         for round in 0..<20000 {

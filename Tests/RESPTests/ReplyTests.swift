@@ -3,7 +3,7 @@ import RESP
 import Testing
 
 @Suite struct ReplyTests {
-    /// What a writer call gives in RESP2 and in RESP3, and what a client understands of the latter.
+    /// A writer call, its output in RESP2 and RESP3, and the reply that the RESP3 output parses to.
     struct Sample {
         var name: String
         var two: String
@@ -12,7 +12,7 @@ import Testing
         var write: @Sendable (ReplyWriter) -> Void
     }
 
-    @Test func integersAreTheirDigits() {
+    @Test func integersAreWrittenInDecimal() {
         var random = RandomGenerator(seed: 3)
         let buffer = ByteBuffer()
         for width in 0..<64 {
@@ -27,7 +27,7 @@ import Testing
     }
 
     /// A writer that discards may outlive the buffer it was made for.
-    @Test func nothingIsWrittenByAWriterThatDiscards() {
+    @Test func discardingWriterWritesNothing() {
         let writer = ReplyWriter(ByteBuffer(capacity: 8), discards: true)
         let array = writer.beginArray()
         for index in 0..<100 { writer.bulk(decimal: Int64(index)) }
@@ -110,7 +110,7 @@ import Testing
         #expect(output.isEmpty)
     }
 
-    /// Feeds a text in two pieces (or in single bytes for nil).
+    /// Feeds a text in two chunks, or byte by byte if `split` is nil.
     func read(_ text: String, split: Int?, limits: ReplyLimits = ReplyLimits()) -> [Reply] {
         let all = bytes(text)
         let pieces = split.map { [Array(all[..<$0]), Array(all[$0...])] } ?? all.map { [$0] }
@@ -154,7 +154,7 @@ import Testing
         return replies
     }
 
-    @Test func nestedRepliesInPieces() {
+    @Test func nestedRepliesAreParsedInChunks() {
         let text =
             "*3\r\n%2\r\n+a\r\n*2\r\n$3\r\nx\r\n\r\n~0\r\n$-1\r\n#t\r\n>2\r\n(123\r\n,inf\r\n|1\r\n+ttl\r\n:3\r\n!5\r\nERR x\r\n:5\r\n-E\r\n"
         let expected: [Reply] = [
@@ -181,7 +181,7 @@ import Testing
         ("$11\r\n", .tooBig), ("*4\r\n", .tooBig), ("+12345678901", .tooBig), ("*1\r\n*1\r\n*1\r\n*1\r\n", .tooBig),
         ("*9999999999999\r\n", .tooBig),
     ])
-    func malformedRepliesAreRefused(_ text: String, _ expected: ReplyError) {
+    func malformedRepliesAreRejected(_ text: String, _ expected: ReplyError) {
         var limits = ReplyLimits()
         limits.bulkBytesMax = 10
         limits.elementsMax = 3
@@ -226,7 +226,7 @@ import Testing
         }
     }
 
-    @Test func commandsReadBack() {
+    @Test func commandsRoundTrip() {
         let words: [[UInt8]] = [[], [0, 1, 255], bytes("a b"), [UInt8](repeating: 13, count: 1000)]
         let output = ByteBuffer(capacity: 16)
         CommandWriter(output).command(words)

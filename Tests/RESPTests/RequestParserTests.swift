@@ -9,7 +9,7 @@ enum Parsed: Equatable {
     case failure(ProtocolError)
 }
 
-/// Feeds `pieces` to a parser as a connection would, and gives back everything that comes out.
+/// Feeds `pieces` to a parser as a connection would, and returns all results.
 func parse(_ pieces: [[UInt8]], limits: RequestLimits = RequestLimits(), authenticated: Bool = true) -> (
     [Parsed], rest: Int
 ) {
@@ -43,7 +43,7 @@ func parse(_ pieces: [[UInt8]], limits: RequestLimits = RequestLimits(), authent
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
 @Suite struct RequestParserTests {
-    @Test func wordsAreCopiedAndReplaceWhatWasThere() {
+    @Test func replaceCopiesTheNewArguments() {
         let arguments = Arguments()
         for words in [["set", "k", ""], [], ["get", String(repeating: "x", count: 100_000)], ["ping"]] {
             arguments.replace(with: words.map { Array($0.utf8) })
@@ -86,7 +86,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         ("*1\r\n$1\r\na\r\n*1\r\n:1\r\n", [.command(["a"]), .failure(.expectedBulk(got: UInt8(ascii: ":")))]),
     ]
 
-    @Test(arguments: samples.indices) func everySplitGivesTheSame(_ index: Int) {
+    @Test(arguments: samples.indices) func everySplitGivesTheSameResult(_ index: Int) {
         let (text, expected) = RequestParserTests.samples[index]
         let whole = bytes(text)
         #expect(parse([whole]).0 == expected)
@@ -99,7 +99,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
     }
 
     @Test func manyArgumentsAreNotParsedAgain() {
-        // 5,000 arguments in pieces of 7 bytes: the kept part must continue exactly where it stopped.
+        // 5,000 arguments in chunks of 7 bytes. The parser must resume exactly where it stopped.
         let words = (0..<5000).map { "argument-\($0)" }
         let output = ByteBuffer()
         CommandWriter(output).command(words)
@@ -109,7 +109,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(parse(pieces).0 == [.command(words), .command(["PING"])])
     }
 
-    @Test func incompleteSaysHowMuchIsMissing() {
+    @Test func incompleteReportsTheBytesNeeded() {
         var parser = RequestParser()
         let arguments = Arguments()
         let start = bytes("*2\r\n$3\r\nGET\r\n$1000\r\nabc")
@@ -117,7 +117,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(outcome == .incomplete(need: 13 + 7 + 1000 + 2))
     }
 
-    @Test func limitsHoldAtTheirEdge() {
+    @Test func limitsAreEnforcedExactly() {
         var limits = RequestLimits()
         limits.argumentsMax = 2
         limits.bulkBytesMax = 3
@@ -139,7 +139,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(only("*2\r\n$1\r\na\r\n$22\r\n") == nil)
     }
 
-    @Test func unauthenticatedClientsMaySendLittle() {
+    @Test func unauthenticatedClientsHaveLowerLimits() {
         func only(_ text: String) -> Parsed? { parse([bytes(text)], authenticated: false).0.last }
         #expect(only("*11\r\n") == .failure(.unauthenticatedMultibulkLength))
         #expect(only("*10\r\n") == nil)
@@ -147,7 +147,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(only("*1\r\n$16384\r\n") == nil)
     }
 
-    @Test func aFailureStays() {
+    @Test func parserStaysFailedAfterAnError() {
         var parser = RequestParser()
         let arguments = Arguments()
         let first = bytes("*x\r\n").withView { parser.next(in: $0, arguments: arguments) }
@@ -156,7 +156,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(second == first)
     }
 
-    @Test func textsAreRedisTexts() {
+    @Test func errorTextsMatchRedis() {
         #expect(ProtocolError.expectedBulk(got: UInt8(ascii: "x")).text == "ERR Protocol error: expected '$', got 'x'")
         #expect(ProtocolError.expectedBulk(got: 10).text == "ERR Protocol error: expected '$', got ' '")
         #expect(ProtocolError.inlineTooBig.text == "ERR Protocol error: too big inline request")

@@ -18,7 +18,7 @@ import Testing
         return rig
     }
 
-    @Test func segmentsGoWhenNoGroupNeedsThem() throws {
+    @Test func segmentsAreRemovedWhenNoGroupNeedsThem() throws {
         let rig = try filled()
         let before = rig.disk.files.count
         rig.log.compact(group: .first, through: LogIndex(25), term: Term(1))
@@ -45,7 +45,7 @@ import Testing
         #expect(try next.recovered().found.state.groups[2]?.entries == [entry(6)])
     }
 
-    @Test func recycledSegmentsAreUsedAgainAndTheirOldFramesIgnored() throws {
+    @Test func recycledSegmentsAreReusedAndTheirOldFramesIgnored() throws {
         let rig = try filled()
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(1))
         rig.log.compact(group: .first, through: LogIndex(28), term: Term(1))
@@ -56,7 +56,7 @@ import Testing
             }
             return false
         }
-        #expect(recycled.count == 1, "one spare was there, one more is kept")
+        #expect(recycled.count == 1, "one spare existed, and one more is kept")
         for index in 31...45 {
             rig.append(entries: [entry(UInt64(index), bytes: 3000)])
             rig.settle()
@@ -67,7 +67,7 @@ import Testing
         #expect(rig.disk.errors.isEmpty)
     }
 
-    @Test func aSegmentThatIsBeingReadWaits() throws {
+    @Test func segmentIsNotRemovedWhileItIsRead() throws {
         let rig = try filled()
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(1))
         var operations: [DiskOperation] = []
@@ -83,8 +83,8 @@ import Testing
         #expect(rig.disk.files["log-0000000000000001"] == nil)
     }
 
-    /// A start reads all segments there are, so one with a damaged place has to go as a whole.
-    @Test func segmentsThatWereLeftGoAsAWholeAndAreNotUsedAgain() throws {
+    /// Recovery reads every segment, so a corrupt segment must be removed entirely.
+    @Test func abandonedSegmentsAreRemovedAndNotRecycled() throws {
         let rig = try filled()
         rig.log.leaveSegments()
         #expect(rig.log.lastLeft(of: .first) == nil, "the next segment is not in use yet")
@@ -98,7 +98,7 @@ import Testing
             return LogFormat.fileName(segment: header.number).text == name && header.number <= rig.log.leftThrough
         }
         #expect(left.count > 8)
-        // The damage: no start before they are gone, any start after.
+        // Corrupts an abandoned segment. Recovery fails until the abandoned segments are removed.
         let name = try #require(left.keys.sorted().last)
         rig.disk.files[name]?[4096 + 60] ^= 1
         rig.log.compact(group: .first, through: LogIndex(30), term: Term(1))
@@ -114,7 +114,7 @@ import Testing
         #expect(next.found.state.incarnation == Incarnation(4))
     }
 
-    @Test func aBaseBehindTheLogEmptiesIt() throws {
+    @Test func compactingPastTheEndEmptiesTheLog() throws {
         let rig = try filled()
         rig.append(entries: [entry(31, bytes: 5000)])
         rig.flush()
@@ -151,7 +151,7 @@ import Testing
         #expect(stop > 9)
     }
 
-    @Test func aMissingBeginningIsRefused() throws {
+    @Test func missingFirstSegmentIsRejected() throws {
         let rig = try filled()
         rig.log.compact(group: GroupID(2), through: LogIndex(5), term: Term(1))
         rig.log.compact(group: .first, through: LogIndex(20), term: Term(1))
@@ -160,7 +160,7 @@ import Testing
         rig.disk.files[first.name.text] = nil
         do {
             _ = try rig.recovered()
-            Issue.record("it was accepted")
+            Issue.record("recovery must fail")
         } catch StorageError.damaged(_, let offset, let reason) {
             #expect(offset == 0 && reason.contains("missing"))
         }

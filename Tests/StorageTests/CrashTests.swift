@@ -4,12 +4,12 @@ import Testing
 
 @testable import Storage
 
-/// The log is cut down at every disk operation, in every way in which that operation can be left half done.
+/// Crashes the log at every disk operation, in every way in which that operation can be left incomplete.
 @Suite struct CrashTests {
-    /// One way in which a crash leaves the operation that was under way.
+    /// One state in which a crash can leave the operation in flight.
     enum Damage {
         case nothingDone
-        /// Done, but not reported.
+        /// Completed, but not reported.
         case allDone
         /// The sectors whose bit is set were written.
         case sectors(UInt64, bytes: Int)
@@ -36,9 +36,9 @@ import Testing
 
     static let turns = 9
 
-    /// Runs the script and stops before operation `stop` of the run.
+    /// Runs the script and stops before operation number `stop`.
     ///
-    /// - Returns: the operation that was under way, or nil when the script ended before.
+    /// - Returns: the operation in flight, or nil if the script ended first.
     static func run(_ rig: LogRig, until stop: Int) -> DiskOperation? {
         var done = 0
         func drain() -> DiskOperation? {
@@ -64,7 +64,7 @@ import Testing
         guard case .write(_, _, let block) = operation.action else { return [.nothingDone, .allDone, .sectors(0, bytes: 512)] }
         let blocks = block.buffer.count / MemoryDisk.blockBytes
         var damages: [Damage] = [.nothingDone, .allDone]
-        // Every subset of the blocks, of frames that are not too long; of longer ones each block missing, and each alone.
+        // For short frames, every subset of the blocks. For longer ones, each block missing and each block alone.
         if blocks <= 4 {
             damages += (0..<UInt64(1) << UInt64(blocks)).map { .sectors($0, bytes: MemoryDisk.blockBytes) }
         } else {
@@ -80,7 +80,7 @@ import Testing
         return damages
     }
 
-    @Test func everythingReportedSurvivesACrashAtEveryOperation() throws {
+    @Test func durableRecordsSurviveACrashAtEveryOperation() throws {
         var stop = 0
         var crashes = 0
         while true {
@@ -106,8 +106,8 @@ import Testing
         }
     }
 
-    /// After a crash: a prefix of what was appended is there, all that was reported in it; the log goes on from there, and
-    /// what is appended then is found behind that prefix.
+    /// After a crash, the log must hold a prefix of the appended records that includes all those reported durable. New appends
+    /// must follow that prefix.
     func expectPrefix(_ rig: LogRig, _ context: String) throws {
         let next = try rig.recovered()
         let found = next.found.records
@@ -125,10 +125,10 @@ import Testing
         #expect(again.disk.files.keys.allSatisfy { !$0.hasSuffix(".new") }, "\(context)")
     }
 
-    /// The remains of a torn frame must not mix with the frame that is written in its place and torn as well.
-    @Test func aTornFrameOverATornFrame() throws {
-        // Both frames have three records, each in a block of its own at the same place, the last one the same in both: every
-        // mixture of their blocks has records whose own checksums fit.
+    /// The remains of a torn frame must not combine with a second torn frame that is written over it.
+    @Test func twoTornFramesDoNotCombine() throws {
+        // Both frames have three records, one per block at the same offsets, and the same last record. So every mixture of their
+        // blocks has valid record checksums.
         for first in 0..<UInt64(8) {
             for second in 0..<UInt64(8) {
                 let rig = try LogRig(options: LogOptions(segmentBytes: 64 << 10, frameBytesMax: 32 << 10))
@@ -152,12 +152,12 @@ import Testing
         }
     }
 
-    /// A segment whose header was written and that never got a frame, because the first one after the crash was too large
-    /// for it, is recycled like any other.
+    /// A segment has a header but never gets a frame, because the first frame after the crash is too large for it. It is recycled
+    /// like any other.
     @Test func aSegmentThatStayedEmptyIsRecycled() throws {
         let rig = try LogRig()
         rig.append(entries: [entry(1)])
-        // The creation of the first segment, and its header; not the frame.
+        // Completes the creation of the first segment and its header, but not the frame.
         rig.step()
         rig.step()
         let next = try rig.recovered()
@@ -184,6 +184,6 @@ import Testing
         #expect(torn.file == "log-0000000000000001" && torn.offset == 8192 && torn.sequence == 2 && torn.byteCount == 8192)
         #expect(torn.description.contains("offset 8192"))
         next.settle()
-        #expect(try next.recovered().report.tornTail == nil, "what was cut is wiped")
+        #expect(try next.recovered().report.tornTail == nil, "the torn tail is erased")
     }
 }

@@ -5,8 +5,8 @@ import Testing
 @testable import Storage
 
 @Suite struct FormatTests {
-    /// The bytes on disk are what another version of this program must read: they don't change by accident.
-    @Test func theFormatStays() throws {
+    /// Other releases must be able to read these bytes, so they must not change by accident.
+    @Test func onDiskFormatMatchesGoldenBytes() throws {
         let rig = try LogRig()
         rig.append(incarnation: 1)
         rig.append(
@@ -20,7 +20,7 @@ import Testing
         #expect(bytes.withView { CRC32C.checksum($0) } == 4_269_749_052)
     }
 
-    @Test func identityRoundTripsAndRefusesDamage() throws {
+    @Test func identityRoundTripsAndRejectsCorruption() throws {
         let identity = NodeIdentity(clusterID: ClusterID(high: .max, low: 7), nodeID: NodeID(9), salt: 0x1234_5678_9ABC_DEF0)
         let bytes = identity.encode()
         #expect(try bytes.withView { (view) throws(StorageError) in try NodeIdentity.decode(view) } == identity)
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func fileNamesAreExact() {
+    @Test func fileNamesAreParsedStrictly() {
         #expect(LogFormat.fileName(segment: 0xAB) == FileName("log-00000000000000ab"))
         #expect(LogFormat.segmentNumber(of: FileName("log-00000000000000ab")) == 0xAB)
         for name in [
@@ -52,8 +52,8 @@ import Testing
 }
 
 @Suite struct LocationIndexTests {
-    /// Against an array of locations, through appends, cuts and drops.
-    @Test func itAgreesWithASimpleModel() {
+    /// Compares with a simple model through appends, truncations and compactions.
+    @Test func indexMatchesASimpleModel() {
         var generator = RandomGenerator(seed: 11)
         var index = LocationIndex()
         var model: [UInt64: LocationIndex.Location] = [:]

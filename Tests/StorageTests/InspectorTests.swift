@@ -25,7 +25,7 @@ import Testing
         return rig
     }
 
-    @Test func aSoundLogIsDescribed() throws {
+    @Test func validLogIsDescribed() throws {
         let rig = try filled()
         let (records, refusal) = try inspect(rig)
         #expect(refusal == nil)
@@ -42,30 +42,30 @@ import Testing
         if case .unused = records[12].verdict {} else { Issue.record("the spare is unused") }
     }
 
-    @Test func itGoesOnBehindDamage() throws {
+    @Test func inspectionContinuesAfterCorruption() throws {
         let rig = try filled()
         rig.disk.files["log-0000000000000001"]?[8192 + 48 + 60] ^= 1
         var (records, refusal) = try inspect(rig)
         if case .damaged(let file, let offset, _)? = refusal {
             #expect(file == "log-0000000000000001" && offset == 8192)
         } else {
-            Issue.record("it was not refused")
+            Issue.record("the corruption was not reported")
         }
         #expect(records.filter { $0.verdict == .bad("a record's checksum is wrong") }.map(\.kind) == [.frame, .unreadable])
         #expect(records.suffix(4).map(\.kind) == [.segment, .frame, .entry, .segment])
-        // A frame header: the frames behind it are found all the same.
+        // Corrupts a frame header. The later frames are still found.
         rig.disk.files["log-0000000000000001"]?[4096] ^= 1
         (records, refusal) = try inspect(rig)
         #expect(refusal != nil)
         #expect(records[1].kind == .unreadable && records[1].offset == 4096 && records[1].byteCount == 4096)
         #expect(records[2].kind == .frame && records[2].sequence == 2)
-        // The segment's header as well.
+        // Corrupts the segment header too.
         rig.disk.files["log-0000000000000001"]?[0] ^= 1
         (records, refusal) = try inspect(rig)
         #expect(refusal != nil && records.filter { $0.kind == .frame }.map(\.sequence) == [2, 3])
     }
 
-    @Test func aTornTailIsToldFromDamage() throws {
+    @Test func tornTailIsDistinguishedFromCorruption() throws {
         let rig = try filled()
         rig.append(entries: [entry(4, bytes: 2000)])
         rig.flush()

@@ -11,13 +11,13 @@ final class LogRig {
     let disk: MemoryDisk
     let log: WriteAheadLog
     let report: RecoveryReport
-    /// What recovery delivered.
+    /// The records that recovery delivered.
     let found: Collector
-    /// Emitted and not carried out yet.
+    /// Operations that were emitted but not executed yet.
     var queue: [DiskOperation] = []
-    /// Carried out, by number.
+    /// The durability events that the log has reported.
     var reported: [WriteAheadLog.Durable] = []
-    /// Records appended in this run, in order.
+    /// The records appended since recovery, in order.
     var appended: [LogRecord] = []
     /// How many of `appended` belong to each persist.
     private var ends: [(event: WriteAheadLog.Durable, records: Int)] = []
@@ -60,7 +60,7 @@ final class LogRig {
     @discardableResult
     func flush() -> UInt64? { log.flush(into: &queue) }
 
-    /// Carries out and reports the next operation.
+    /// Executes the next operation and reports its completion.
     func step() {
         let operation = queue.removeFirst()
         disk.perform(operation.action)
@@ -69,7 +69,7 @@ final class LogRig {
         flush()
     }
 
-    /// Carries out everything.
+    /// Executes all pending operations.
     func settle() {
         flush()
         while !queue.isEmpty { step() }
@@ -79,7 +79,7 @@ final class LogRig {
     func recovered(options: LogOptions = LogRig.tiny) throws -> LogRig { try LogRig(disk, options: options) }
 }
 
-/// An entry with a payload that tells it from others.
+/// An entry with a distinctive payload.
 func entry(_ index: UInt64, term: UInt64 = 1, bytes: Int = 20, kind: Entry.Kind = .command) -> Entry {
     var generator = RandomGenerator(seed: index &* 31 &+ term)
     var payload: [UInt8] = []
@@ -89,7 +89,7 @@ func entry(_ index: UInt64, term: UInt64 = 1, bytes: Int = 20, kind: Entry.Kind 
     return Entry(term: Term(term), index: LogIndex(index), kind: kind, payload: payload)
 }
 
-/// Carries out a read and gives what the log makes of it.
+/// Executes a read and returns the entries that the log decodes.
 func readBack(_ rig: LogRig, group: GroupID = .first, from: UInt64, bytesMax: Int = 1 << 20) throws -> [Entry]? {
     var operations: [DiskOperation] = []
     guard let number = rig.log.requestEntries(group: group, from: LogIndex(from), bytesMax: bytesMax, into: &operations) else {

@@ -12,7 +12,7 @@ enum LogRecord: Equatable {
     case incarnation(Incarnation)
 }
 
-/// What a log amounts to: the outcome of its records in order. The oracle of the tests.
+/// The state that results from applying a log's records in order. It is the tests' oracle.
 struct LogState: Equatable {
     struct Group: Equatable {
         var hardState: HardState?

@@ -2,16 +2,16 @@ import Base
 import Storage
 import Testing
 
-/// A data directory in memory. It carries out operations, whole or torn, and watches that the log keeps its promises to
-/// the disk: aligned writes inside files that exist, and no block changed that was reported as durable.
+/// An in-memory data directory. It executes operations, completely or torn, and checks the log's rules: writes are aligned and
+/// inside existing files, and a block that was reported durable never changes.
 final class MemoryDisk: RecoverySource {
     /// By file name. A value is the file's bytes.
     var files: [String: [UInt8]] = [:]
     /// Blocks that hold reported frames or headers, by file name.
     private var settled: [String: Set<Int>] = [:]
     var errors: [String] = []
-    /// What a power loss leaves, where this one is the page cache: it gets all that is carried out from now on, and not what was only
-    /// begun before.
+    /// If this disk models the page cache, `beneath` is what survives a power loss. It receives all operations from now on, but
+    /// not those that were started earlier.
     var beneath: MemoryDisk?
     /// Fails reads of this file, as a bad disk does.
     var unreadable: String?
@@ -36,9 +36,9 @@ final class MemoryDisk: RecoverySource {
         return bytes
     }
 
-    /// Carries `action` out entirely.
+    /// Executes `action` completely.
     ///
-    /// - Returns: what a read yields.
+    /// - Returns: the bytes, if it is a read.
     @discardableResult
     func perform(_ action: DiskOperation.Action) -> [UInt8] {
         beneath?.perform(action)
@@ -59,7 +59,7 @@ final class MemoryDisk: RecoverySource {
         case .read(let name, let offset, let count):
             require(offset % MemoryDisk.blockBytes == 0 && count % MemoryDisk.blockBytes == 0, "an unaligned read")
             guard let bytes = files[name.text], offset + count <= bytes.count else {
-                errors.append("a read of \(name) leads out of the file")
+                errors.append("a read of \(name) is out of bounds")
                 return []
             }
             return Array(bytes[offset..<offset + count])
@@ -68,7 +68,7 @@ final class MemoryDisk: RecoverySource {
             require(view.count > 0 && view.count % MemoryDisk.blockBytes == 0, "a file grows by whole blocks")
             require(UInt(bitPattern: view.start) % UInt(MemoryDisk.blockBytes) == 0, "unaligned memory")
             let before = offset == 0 ? [] : files[name.temporary.text] ?? []
-            require(before.count == offset, "\(name) is extended where it does not end")
+            require(before.count == offset, "\(name) is extended at an offset other than its end")
             files[name.temporary.text] = before + view.array
         case .publish(let name):
             require(files[name.temporary.text] != nil, "\(name) is published although it was never begun")
@@ -80,8 +80,8 @@ final class MemoryDisk: RecoverySource {
         return []
     }
 
-    /// Carries out what a crash leaves of `action`: of a write the sectors that `keeps` names, of a creation its temporary
-    /// file, of anything else nothing.
+    /// Executes the part of `action` that survives a crash: the sectors of a write that `keeps` selects, or the temporary file of
+    /// a creation. Other actions have no effect.
     func tear(_ action: DiskOperation.Action, sectorBytes: Int, keeps: (Int) -> Bool) {
         switch action {
         case .write(let name, let offset, let block): write(name, offset, block, sectorBytes: sectorBytes, keeps: keeps)
@@ -90,7 +90,7 @@ final class MemoryDisk: RecoverySource {
         }
     }
 
-    /// The write was reported as durable.
+    /// Marks the write as reported durable.
     func settle(_ action: DiskOperation.Action) {
         guard case .write(let name, let offset, let block) = action else { return }
         let bytes = block.buffer.view
@@ -108,7 +108,7 @@ final class MemoryDisk: RecoverySource {
         require(view.count % MemoryDisk.blockBytes == 0 && view.count > 0, "an unaligned count")
         require(UInt(bitPattern: view.start) % UInt(MemoryDisk.blockBytes) == 0, "unaligned memory")
         guard let size = files[name.text]?.count, offset + view.count <= size else {
-            errors.append("a write leads out of \(name)")
+            errors.append("a write to \(name) is out of bounds")
             return
         }
         for number in 0..<view.count / MemoryDisk.blockBytes

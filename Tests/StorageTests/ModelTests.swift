@@ -4,30 +4,30 @@ import Testing
 
 @testable import Storage
 
-/// Random histories over many lives: appends, replacements, compactions, seals, slow creations, reads, crashes that tear
-/// what was under way. After each crash the log must hold one of the states that it went through since the last report.
+/// Random histories over many restarts: appends, replacements, compactions, seals, slow creations, reads, and crashes that tear
+/// the operations in flight. After each crash, the log must hold one of the states that it had since the last durability report.
 struct LogModel {
     private var generator: RandomGenerator
     private let options: LogOptions
     private let disk = MemoryDisk()
     private var log: WriteAheadLog
     private var queue: [DiskOperation] = []
-    /// Creations and reads under way: they are not ordered with the rest.
+    /// Creations and reads in flight. They are not ordered with the other operations.
     private var background: [DiskOperation] = []
     /// States that may be on the disk, oldest first: the last one reported, and one more for each record since.
     private var states: [LogState]
-    /// Events not reported yet, and how many states lie before what they make durable.
+    /// Events that are not reported yet, each with the number of states before the one that it makes durable.
     private var awaited: [(event: WriteAheadLog.Durable, states: Int)] = []
-    /// How many states were dropped from the front of `states` in this life.
+    /// How many states were dropped from the front of `states` since the last restart.
     private var dropped = 0
     private var sequences: [UInt32: UInt64] = [:]
     private(set) var lives = 1
     private(set) var tornTails = 0
     private(set) var readEntries = 0
-    /// What does not hold, in words.
+    /// Descriptions of the violations found.
     private(set) var failures: [String] = []
 
-    /// A disk that reports some writes and forgets them: the model must notice.
+    /// Makes the disk acknowledge some writes and then lose them. The model must detect this.
     private let isLying: Bool
 
     init(seed: UInt64, isLying: Bool = false) throws {
@@ -108,7 +108,7 @@ struct LogModel {
     private mutating func compact() {
         let group = GroupID(UInt32(generator.next(below: 2)))
         let state = current.groups[group.rawValue] ?? LogState.Group()
-        // Mostly a part of the log, sometimes past its end, as a state file from the leader does.
+        // Usually compacts part of the log, and sometimes past its end, as a state file from the leader does.
         let span = state.last.rawValue - state.base.rawValue
         let index = LogIndex(state.base.rawValue + generator.next(below: span + (generator.chance(1, in: 8) ? 20 : 1)))
         log.compact(group: group, through: index, term: Term(1))
@@ -210,7 +210,7 @@ struct LogModel {
             return
         }
         if !states.contains(collector.state) {
-            failures.append("life \(lives): the state found is none of the \(states.count) that may be there")
+            failures.append("restart \(lives): the recovered state is none of the \(states.count) allowed ones")
         }
         log = recovered
         states = [collector.state]
@@ -237,12 +237,12 @@ struct LogModel {
             tornTails += model.tornTails
             readEntries += model.readEntries
         }
-        // The rare paths were taken.
+        // The histories must cover the rare paths.
         #expect(lives > 70 && tornTails > 4 && readEntries > 200, "\(lives) \(tornTails) \(readEntries)")
     }
 
-    /// The planted bug: without it nobody would know that the model can find anything.
-    @Test func aDiskThatForgetsWritesIsFound() throws {
+    /// An injected fault shows that the model can detect data loss.
+    @Test func diskThatLosesWritesIsDetected() throws {
         var found = 0
         for seed in 1...20 as ClosedRange<UInt64> {
             var model = try LogModel(seed: seed, isLying: true)

@@ -3,10 +3,10 @@ import Testing
 
 @testable import Storage
 
-/// A process is ended while its last write is in the page cache and not on the disk. The next one reads it there, and rests on it; then the
-/// power goes.
+/// A process is killed while its last write is only in the page cache. The next process reads that write and relies on it. Then
+/// the power fails.
 @Suite struct PageCacheTests {
-    @Test func whatRecoveryFoundIsOnTheDiskBeforeTheNodeSpeaks() throws {
+    @Test func recoveredDataIsDurableBeforeTheNodeActsOnIt() throws {
         var stop = 0
         var writes = 0
         while true {
@@ -16,17 +16,17 @@ import Testing
             guard case .write = under.action else { continue }
             writes += 1
             var powerLoss = 0
-            while try !loseThePower(after: powerLoss, rig.disk, under, "write \(writes), then \(powerLoss) operations") {
+            while try !simulatePowerLoss(after: powerLoss, rig.disk, under, "write \(writes), then \(powerLoss) operations") {
                 powerLoss += 1
             }
         }
         #expect(writes > 15)
     }
 
-    /// Runs the next life until `count` operations are done, loses the power, and recovers from the disk alone.
+    /// Runs the restarted log for `count` operations, simulates a power loss, and recovers from the disk alone.
     ///
     /// - Returns: whether all operations were done.
-    private func loseThePower(
+    private func simulatePowerLoss(
         after count: Int, _ disk: MemoryDisk, _ under: DiskOperation, _ what: String
     ) throws -> Bool {
         let durable = MemoryDisk()
@@ -47,8 +47,8 @@ import Testing
         return next.queue.isEmpty
     }
 
-    /// What is written again is what is there, so that it survives a torn write of any kind.
-    @Test func onlyTheLastWriteIsDoneAgain() throws {
+    /// The rewrite has the same bytes as the original, so it is safe however it is torn.
+    @Test func onlyTheLastWriteIsRepeated() throws {
         let rig = try LogRig()
         rig.append(entries: [entry(1), entry(2, bytes: 5000)])
         rig.settle()
@@ -61,7 +61,7 @@ import Testing
         }
         #expect(offset == 12_288 && block.buffer.count == 4096)
         #expect(rig.disk.files[name.text]?[offset..<offset + block.buffer.count].elementsEqual(block.buffer.view.array) == true)
-        // An empty log has nothing to write again.
-        if case .write? = try LogRig().queue.first?.action { Issue.record("nothing was written before") }
+        // An empty log has nothing to rewrite.
+        if case .write? = try LogRig().queue.first?.action { Issue.record("an empty log must not start with a write") }
     }
 }

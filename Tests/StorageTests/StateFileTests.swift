@@ -4,7 +4,7 @@ import Testing
 
 @testable import Storage
 
-/// A file of the container format in memory: what a writer makes, what a reader finds in it.
+/// Writes and reads files of the container format in memory.
 private struct Rig {
     static let cluster = ClusterID(high: 1, low: 2)
     static let node = NodeID(3)
@@ -16,7 +16,7 @@ private struct Rig {
             newestID: NodeID(12)))
     static let name = StateFileFormat.fileName(group: .first, index: LogIndex(77))
 
-    /// The file that holds these pieces of sections, made in chunks of `chunkBytes`.
+    /// Builds a file from these section contents, in chunks of `chunkBytes`.
     static func file(
         _ pieces: [(StateFileSection, [UInt8])], header: StateFileHeader = Rig.header, chunkBytes: Int = 8192
     ) -> [UInt8] {
@@ -28,7 +28,7 @@ private struct Rig {
         }
         writer.finish()
         for action in writer.takeOperations() { disk.perform(action) }
-        #expect(disk.files[name.text] == nil, "nothing has the name before it is whole")
+        #expect(disk.files[name.text] == nil, "the final name appears only when the file is complete")
         disk.perform(writer.publish)
         #expect(disk.errors.isEmpty)
         let bytes = disk.files[name.text] ?? []
@@ -36,7 +36,7 @@ private struct Rig {
         return bytes
     }
 
-    /// What a reader makes of a file that comes in pieces of `pieceBytes`: the bytes of each section.
+    /// Reads a file `pieceBytes` at a time, and returns the bytes of each section.
     static func read(
         _ file: [UInt8], pieceBytes: Int = 1000, kind: StateFileKind = .state, cluster: ClusterID = Rig.cluster,
         node: NodeID? = Rig.node
@@ -64,7 +64,7 @@ private struct Rig {
 
 @Suite struct StateFileTests {
     @Test(arguments: [0, 1, 4063, 4064, 4065, 8159, 8160, 8161, 50_000])
-    func whatIsWrittenIsRead(count: Int) throws {
+    func sectionsRoundTrip(count: Int) throws {
         let content = Rig.bytes(count)
         let file = Rig.file([(.group, [1, 2, 3]), (.database, content), (.manifest, content)])
         #expect(file.count % LogOptions.blockBytes == 0)
@@ -77,14 +77,14 @@ private struct Rig {
     }
 
     /// Each byte counts, the padding included.
-    @Test func everyFlippedByteIsRefused() throws {
+    @Test func everyFlippedByteIsRejected() throws {
         var file = Rig.file([(.database, Rig.bytes(300))], chunkBytes: 4096)
         _ = try Rig.read(file)
         for position in file.indices {
             file[position] ^= 1 << UInt8(position % 8)
             do {
                 _ = try Rig.read(file, pieceBytes: 1 << 20)
-                Issue.record("byte \(position) does not matter")
+                Issue.record("the flip of byte \(position) was not detected")
             } catch {
                 #expect("\(error)".contains(Rig.name.text), "the error names the file: \(error)")
             }
@@ -92,7 +92,7 @@ private struct Rig {
         }
     }
 
-    @Test func everyTruncationAndEveryAdditionIsRefused() throws {
+    @Test func truncationAndTrailingBytesAreRejected() throws {
         let file = Rig.file([(.database, Rig.bytes(6000))], chunkBytes: 4096)
         for length in 0..<file.count {
             if length % 97 != 0 && length % 512 > 1 { continue }
@@ -102,8 +102,8 @@ private struct Rig {
         #expect(throws: StorageError.self) { try Rig.read(file + file) }
     }
 
-    /// Chunks in another order, missing, doubled, or from another file.
-    @Test func chunksOutOfPlaceAreRefused() throws {
+    /// Chunks that are reordered, missing, duplicated or from another file.
+    @Test func misplacedChunksAreRejected() throws {
         let file = Rig.file([(.database, Rig.bytes(20_000))], chunkBytes: 4096)
         var other = Rig.header
         other.fileID += 1
@@ -123,12 +123,12 @@ private struct Rig {
         }
     }
 
-    /// A trailer whose own checksum is right has to fit what is before it, and so has every chunk.
-    @Test func whatIsForgedUnderRightChecksumsIsRefused() throws {
+    /// A valid checksum is not enough: the trailer and every chunk must be consistent with the data before them.
+    @Test func inconsistentFieldsWithValidChecksumsAreRejected() throws {
         let file = Rig.file([(.database, Rig.bytes(9_000))], chunkBytes: 4096)
         let block = 4096
         #expect(file.count == 5 * block)
-        /// The file with a field of one chunk changed, and the chunk's checksum made right.
+        /// Returns the file with one field of a chunk changed and the chunk's checksum recomputed.
         func forged(_ chunk: Int, at offset: Int, by change: UInt8 = 1) -> [UInt8] {
             var bytes = file
             let start = chunk * block
@@ -145,13 +145,13 @@ private struct Rig {
         for offset in [32, 40, 48, 55, 4] {
             #expect(throws: StorageError.self, "byte \(offset) of the trailer") { try Rig.read(forged(4, at: offset)) }
         }
-        // A chunk: number, place, the field that is kept free, its bytes (which only the digest of the trailer shows).
+        // A chunk: number, position, the reserved field, and its payload (which only the trailer's digest covers).
         for offset in [16, 24, 12, 32, 1000] {
             #expect(throws: StorageError.self, "byte \(offset) of a chunk") { try Rig.read(forged(2, at: offset)) }
         }
     }
 
-    @Test func foreignFilesAreNamedAsWhatTheyAre() throws {
+    @Test func errorsIdentifyForeignFiles() throws {
         let file = Rig.file([(.database, [1])])
         func reason(_ body: () throws(StorageError) -> Void) -> String {
             do throws(StorageError) {
@@ -174,7 +174,7 @@ private struct Rig {
         _ = try Rig.read(file, node: nil)
     }
 
-    @Test func namesAreReadBack() {
+    @Test func fileNamesRoundTrip() {
         let name = StateFileFormat.fileName(group: GroupID(5), index: LogIndex(0x1234))
         #expect(name.text == "state-00000005-0000000000001234")
         #expect(StateFileFormat.stateFile(name)?.index == LogIndex(0x1234))
@@ -187,7 +187,7 @@ private struct Rig {
         }
     }
 
-    /// They ended with the sets of members, and zeros behind them.
+    /// Those headers ended with the member sets, followed by zeros.
     @Test func aHeaderOfEarlierReleasesHasMembersWithoutAddresses() throws {
         let buffer = ByteBuffer()
         Rig.header.encode(into: buffer)
@@ -199,8 +199,8 @@ private struct Rig {
         #expect(found.configuration == Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)], learners: [NodeID(9)]))
     }
 
-    /// Whatever the members' names are, they fit in a header.
-    @Test func aHeaderHasRoomForAllMembers() throws {
+    /// All members fit in a header, even with the longest addresses.
+    @Test func headerFitsTheLargestConfiguration() throws {
         let members = (1...UInt32(Configuration.membersMax)).map { NodeID($0) }
         let address = String(repeating: "a", count: Configuration.addressBytesMax)
         var header = Rig.header
@@ -213,8 +213,8 @@ private struct Rig {
 }
 
 @Suite struct RestartTests {
-    /// Entries of another history behind a state file's end are no part of the log, after a crash too.
-    @Test func aLogThatBeginsAnewForgetsWhatLayBehind() throws {
+    /// Conflicting entries after a state file's last index are not part of the log, even after a crash.
+    @Test func restartDiscardsEntriesAfterTheStateFile() throws {
         let rig = try LogRig()
         rig.append(incarnation: 1)
         rig.append(hardState: HardState(term: Term(3)), entries: (1...12).map { entry($0, bytes: 1000) })

@@ -4,7 +4,7 @@ import Storage
 import Testing
 
 @Suite struct WriteAheadLogTests {
-    @Test func whatWasAppendedIsRecoveredInOrder() throws {
+    @Test func appendedRecordsAreRecoveredInOrder() throws {
         let rig = try LogRig()
         rig.append(incarnation: 1)
         rig.append(hardState: HardState(term: Term(1), vote: NodeID(3)), entries: [entry(1, kind: .empty)])
@@ -26,14 +26,14 @@ import Testing
         #expect(rig.found.records.isEmpty && rig.report.segments == 0)
         #expect(rig.flush() == nil)
         rig.append(incarnation: 1)
-        // The first segment must be there before anything is written to it.
+        // The first segment must exist before anything is written to it.
         #expect(rig.flush() == nil)
         #expect(rig.queue.count == 1)
         rig.settle()
         #expect(rig.reported == [.incarnation(Incarnation(1))])
     }
 
-    @Test func appendsGatherWhileAFrameIsWritten() throws {
+    @Test func appendsAreBatchedWhileAFrameIsWritten() throws {
         let rig = try LogRig()
         rig.settle()
         rig.append(entries: [entry(1)])
@@ -69,7 +69,7 @@ import Testing
         #expect(numbers == Array(1...UInt64(numbers.count)))
     }
 
-    @Test func aSpareIsAskedForBeforeItIsNeeded() throws {
+    @Test func spareSegmentIsCreatedAhead() throws {
         let rig = try LogRig()
         rig.settle()
         for index in 1...40 {
@@ -82,7 +82,7 @@ import Testing
         #expect(rig.disk.errors.isEmpty)
     }
 
-    @Test func rotationWaitsForTheSpareAndGathersMeanwhile() throws {
+    @Test func rotationWaitsForTheSpareAndBatchesMeanwhile() throws {
         let rig = try LogRig()
         rig.settle()
         var creations: [DiskOperation] = []
@@ -111,7 +111,7 @@ import Testing
         #expect(rig.reported.count == before + 6)
         let next = try rig.recovered()
         #expect(next.found.records == rig.appended)
-        #expect(next.report.frames == 4, "three in the first segment, one that gathered six appends")
+        #expect(next.report.frames == 4, "three in the first segment, and one with six batched appends")
     }
 
     @Test func aPersistLargerThanAFrameIsReportedWhenItsLastFrameIsDurable() throws {
@@ -150,13 +150,13 @@ import Testing
         #expect(try next.recovered().found.records == rig.appended + next.appended)
     }
 
-    @Test func aLowerIndexReplacesTheLogFromThere() throws {
+    @Test func appendAtALowerIndexReplacesTheSuffix() throws {
         let rig = try LogRig()
         rig.append(entries: (1...10).map { entry($0, bytes: 1000) })
         rig.settle()
         rig.append(entries: (11...14).map { entry($0, bytes: 1000) })
         rig.flush()
-        // While that frame is on its way, it is already out of date.
+        // This replaces the entries of the frame that is still in flight.
         rig.append(hardState: HardState(term: Term(2)), entries: [entry(8, term: 2), entry(9, term: 2)])
         rig.settle()
         #expect(rig.log.readable(group: .first) == LogIndex(1)...LogIndex(9))
@@ -170,7 +170,7 @@ import Testing
         #expect(next.found.records == rig.appended)
     }
 
-    @Test func entriesAreReadBackInPieces() throws {
+    @Test func entriesAreReadBackInBatches() throws {
         let rig = try LogRig()
         for index in 1...100 {
             rig.append(entries: [entry(UInt64(index), bytes: 10 * index)])
@@ -205,7 +205,7 @@ import Testing
         #expect(try readBack(rig, from: 1) == [entry(1)])
     }
 
-    @Test func aReadOfEntriesThatWereCutMeanwhileGivesWhatIsLeft() throws {
+    @Test func readDuringATruncationReturnsTheRemainingEntries() throws {
         let rig = try LogRig()
         rig.append(entries: (1...10).map { entry($0) })
         rig.settle()
@@ -218,7 +218,7 @@ import Testing
         #expect(read.from == LogIndex(5) && read.entries == [entry(5), entry(6)])
     }
 
-    @Test func damageIsFoundWhenReadBack() throws {
+    @Test func corruptionIsDetectedOnRead() throws {
         let rig = try LogRig()
         rig.append(entries: [entry(1), entry(2)])
         rig.settle()
@@ -245,7 +245,7 @@ import Testing
         }
     }
 
-    @Test func aPersistWithoutNewsKeepsItsTurn() throws {
+    @Test func emptyPersistIsReportedInOrder() throws {
         let rig = try LogRig()
         rig.append()
         rig.append(entries: [entry(1)])

@@ -2,25 +2,25 @@ import Base
 
 @testable import DistributedSnapshot
 
-/// Participants that send each other money over channels that lose a suffix when they are reset. What a node owns is durable; what its
-/// participant knows is not. Everything that happens is noted, so that an oracle can judge the cuts afterwards.
+/// Participants transfer money over channels that lose a suffix when they are reset. A node's balance is durable, but its
+/// participant's state is not. Every event is logged, so that an oracle can check the cuts afterwards.
 final class CutCluster {
-    /// A frame with money.
+    /// A frame that transfers money.
     struct Transfer {
         let from: Int
         let to: Int
         let amount: Int
-        /// The sender's run and its number for the channel.
+        /// The sender's incarnation and its number for the channel.
         let incarnation: UInt64
         let channel: UInt64
-        /// The sender's count of events, and its vector clock, at the sending.
+        /// The sender's event count and vector clock at the time of sending.
         let sentAt: Int
         let clock: [Int]
-        /// The receiver's count of events at the receipt; nil: lost, or on its way.
+        /// The receiver's event count at the time of receipt; nil if the frame is lost or in flight.
         var receivedAt: Int?
     }
 
-    /// What a node was at its record.
+    /// A node's state when it recorded.
     struct Record {
         let incarnation: UInt64
         let at: Int
@@ -51,7 +51,7 @@ final class CutCluster {
         var toWrite: [SnapshotID] = []
         var toStore: [SnapshotID] = []
         var isHolding = false
-        /// Replies to clients; those that left have a step.
+        /// Replies to clients. Those that were sent have a step number.
         var replies: [Reply] = []
         init(id: NodeID, count: Int) {
             self.id = id
@@ -65,7 +65,7 @@ final class CutCluster {
     var queues: [[[Item]]]
     /// `isOpen[x][y]`: x's end of the link with y is open.
     var isOpen: [[Bool]]
-    /// One end of the link was closed and the other has not noticed.
+    /// One end of the link has closed, and the other has not noticed yet.
     var isClosing: [[Bool]]
     var transfers: [Transfer] = []
     var manifests: [SnapshotManifest] = []
@@ -73,10 +73,10 @@ final class CutCluster {
     var initiated: [(node: Int, incarnation: UInt64, id: SnapshotID)] = []
     var now = Now(instant: Instant(nanoseconds: 1), wall: WallTime(microseconds: 1_000_000))
     var step = 0
-    /// What was wrong on the way.
+    /// Violations that were detected during the run.
     var violations: [String] = []
     var configure: (inout SnapshotOptions) -> Void
-    /// For scenarios: what each effect was.
+    /// Reports each effect, for scenarios.
     var onEffect: ((Int, SnapshotEffect) -> Void)?
 
     init(_ count: Int, configure: @escaping (inout SnapshotOptions) -> Void = { _ in }) {
@@ -104,7 +104,7 @@ final class CutCluster {
         machines[x].participant = SnapshotParticipant(options: options, now: now.instant)
     }
 
-    /// `keeping`: of the frames on their way to others, how many still arrive, per channel.
+    /// `keeping` returns how many of a channel's in-flight frames still arrive.
     func crash(_ x: Int, keeping: (Int) -> Int = { $0 }) {
         let machine = machines[x]
         if machine.participant == nil { return }
@@ -113,7 +113,7 @@ final class CutCluster {
         machine.toWrite = []
         machine.toStore = []
         machine.isHolding = false
-        // Replies that had not left never leave.
+        // Replies that were not sent yet are lost.
         machine.replies.removeAll { $0.leftAtStep == nil }
         for y in 0..<count where y != x {
             if isOpen[x][y] {
@@ -125,7 +125,7 @@ final class CutCluster {
         }
     }
 
-    /// Calls into a participant and carries out what it asks for.
+    /// Calls into a participant and executes its effects.
     func call(_ x: Int, _ body: (inout SnapshotParticipant) -> Void) {
         machines[x].participant?.apply(body)
         carryOut(x)
@@ -208,7 +208,7 @@ final class CutCluster {
         call(x) { $0.channelOpened(machines[y].id, incarnation: run, now: now.instant) }
     }
 
-    /// x's end closes. What was on its way to x is lost, of what was on its way to y `keeping` still arrive until y notices.
+    /// Closes x's end. Frames in flight to x are lost. Of those in flight to y, `keeping` still arrive until y notices.
     func close(_ x: Int, _ y: Int, keeping: (Int) -> Int = { $0 }) {
         if !isOpen[x][y] { return }
         lose(x, y, keeping)
@@ -225,7 +225,7 @@ final class CutCluster {
         if !otherIsOpen { queues[x][y] = [] }
     }
 
-    /// Both ends know.
+    /// Closes both ends.
     func reset(_ x: Int, _ y: Int, keeping: (Int) -> Int = { _ in 0 }) {
         close(x, y, keeping: keeping)
         close(y, x, keeping: keeping)
@@ -255,7 +255,7 @@ final class CutCluster {
 
     func canDeliver(_ x: Int, _ y: Int) -> Bool { machines[y].participant != nil && isOpen[y][x] && !queues[x][y].isEmpty }
 
-    /// Delivers the oldest of what is on its way from x to y.
+    /// Delivers the oldest item in flight from x to y.
     func deliver(_ x: Int, _ y: Int) {
         if !canDeliver(x, y) { return }
         let machine = machines[y]
@@ -277,7 +277,7 @@ final class CutCluster {
         }
     }
 
-    /// Delivers, writes and stores until all is quiet.
+    /// Delivers, writes and stores until no work is left.
     func settle() {
         var moved = true
         while moved {

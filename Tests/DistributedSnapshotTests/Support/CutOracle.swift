@@ -2,11 +2,11 @@ import Base
 
 @testable import DistributedSnapshot
 
-/// Judges cuts by what really happened. It knows every event of the run; nothing of it is known to the participants.
+/// Checks cuts against the actual history. It sees every event of the run, which the participants don't.
 struct CutOracle {
     let cluster: CutCluster
 
-    /// What is wrong, in words. To be asked when nothing is on its way any more.
+    /// Describes the violations. Call it only when nothing is in flight.
     func violations() -> [String] {
         var found = cluster.violations
         let ids = Set(cluster.machines.flatMap { $0.records.keys }).sorted()
@@ -22,7 +22,8 @@ struct CutOracle {
 
     private func record(_ x: Int, _ id: SnapshotID) -> CutCluster.Record? { cluster.machines[x].records[id] }
 
-    /// No receipt inside whose sending is outside, along no path; for all that recorded, whatever became of the snapshot.
+    /// No event inside the cut depends on a send outside it, even indirectly. Holds for all nodes that recorded, whatever the
+    /// snapshot's outcome.
     private func causality(_ id: SnapshotID) -> [String] {
         var found: [String] = []
         for x in 0..<cluster.count {
@@ -45,8 +46,8 @@ struct CutOracle {
         return found
     }
 
-    /// What the parts recorded of a channel is exactly what was in flight; where that is not claimed, the beginning of it. What is listed
-    /// as lost is lost.
+    /// A channel's recorded content is exactly the frames in flight, or a prefix of them if it is marked inexact. Frames listed
+    /// as lost were really lost.
     private func contents(_ manifest: SnapshotManifest) -> [String] {
         var found: [String] = []
         for part in manifest.parts {
@@ -87,7 +88,7 @@ struct CutOracle {
         return found
     }
 
-    /// Numbers of the transfers that were sent inside and received outside, in their order.
+    /// The numbers of the transfers that were sent inside the cut and received outside it, in order.
     private func inFlight(_ x: Int, _ y: Int, _ id: SnapshotID) -> [Int] {
         guard let sender = record(x, id), let receiver = record(y, id) else { return [] }
         return cluster.transfers.indices.filter {
@@ -97,7 +98,7 @@ struct CutOracle {
         }
     }
 
-    /// No money is made or lost.
+    /// The total amount of money is conserved.
     private func money(_ manifest: SnapshotManifest) -> [String] {
         var sum = 0
         for part in manifest.parts {
@@ -115,7 +116,7 @@ struct CutOracle {
         return sum == 100 * cluster.count ? [] : ["\(manifest.id): money: \(sum) instead of \(100 * cluster.count)"]
     }
 
-    /// No reply that follows from an event outside the cut left before the whole cut was made.
+    /// No reply that depends on an event outside the cut was sent before the cut was complete.
     private func realTime(_ manifest: SnapshotManifest) -> [String] {
         let last = manifest.parts.compactMap { record(Int($0.run.node.rawValue) - 1, manifest.id)?.step }.max() ?? 0
         var found: [String] = []

@@ -2,13 +2,13 @@ import Base
 
 @testable import DistributedSnapshot
 
-/// A random walk: money moves, snapshots begin anywhere at any time and overlap, links break half-way, nodes crash and come back;
-/// then all heals, every snapshot must end, and one more must be complete. All of it follows from the seed.
+/// A random history from a seed: money moves, snapshots start anywhere and overlap, links break half-way, and nodes crash and
+/// restart. Then all faults heal, every snapshot must end, and one more snapshot must complete.
 final class CutRun {
     struct Plan {
         var nodes = 3
         var steps = 500
-        /// Markers vanish from the middle of channels: no network does that, only a bug.
+        /// Drops markers from the middle of channels. Only a bug would do that, never a network.
         var losesMarkers = false
         var crashes = true
     }
@@ -39,7 +39,7 @@ final class CutRun {
         if self.generator.chance(1, in: 3) { weights[3] = 0 }
     }
 
-    /// What went wrong; empty when nothing did.
+    /// Returns the violations, if any.
     func run() -> [String] {
         cluster.connectAll()
         if !generator.chance(1, in: 4) { cluster.settle() }
@@ -155,7 +155,7 @@ final class CutRun {
         let before = cluster.manifests.count
         cluster.initiate(node()) { $0.timeLimit = .milliseconds(500) }
         cluster.settle()
-        // Where markers vanish, the last snapshot's may be the first to show it: the link is reset once more.
+        // If markers were dropped, the last snapshot's marker may be the first to reveal it, so the link is reset once more.
         if plan.losesMarkers { heal() }
         guard cluster.manifests.count == before + 1, let last = cluster.manifests.last else {
             return found + ["liveness: the last snapshot never ended"]

@@ -2,20 +2,20 @@ import Base
 
 @testable import DistributedSnapshot
 
-/// Plays scenario files of distributed snapshots.
-/// Each node owns 100 at the start. At the end of the file nothing may be left on its way, and the oracle judges every cut.
+/// Plays scenario files of distributed snapshots. Each node starts with a balance of 100. At the end of the file nothing may be
+/// in flight, and the oracle checks every cut.
 ///
 /// Commands:
 ///
 ///     cluster COUNT [hold=MS] [channel=BYTES] [recordings=N]
 ///     send A B AMOUNT
 ///     initiate A [causal] [limit=MS] [whole] [of=A,B,…]   `whole`: aborted when parts are missing
-///     deliver A->B [COUNT] | deliver                      in order; without a pair until nothing is on its way
-///     lose A->B                                           the oldest of what is on its way vanishes
+///     deliver A->B [COUNT] | deliver                      in order; without a pair, until nothing is in flight
+///     lose A->B                                           drops the oldest item in flight
 ///     close A B [KEPT]   open A B                         A's end of the link; B has not noticed
-///     reset A B [KEPT]   connect A B                      both ends; KEPT of what was on its way from A still arrive
+///     reset A B [KEPT]   connect A B                      both ends; KEPT items in flight from A still arrive
 ///     crash A   start A
-///     write A   store A   settle                          settle: deliver, write and store until all is quiet
+///     write A   store A   settle                          settle: deliver, write and store until no work is left
 ///     wait MS   abort A
 ///     status
 final class CutScenario {
@@ -24,7 +24,7 @@ final class CutScenario {
     private var names: [SnapshotID] = []
     private(set) var violations: [String] = []
 
-    /// Carries a command out; what it did, line by line.
+    /// Executes a command and returns its output lines.
     func carryOut(_ words: [String]) -> [String] {
         output = []
         cluster.step += 1
@@ -32,7 +32,7 @@ final class CutScenario {
         return output
     }
 
-    /// Lets the oracle judge every cut, at the end.
+    /// Checks every cut with the oracle at the end of the scenario.
     func end() { violations += CutOracle(cluster: cluster).violations() }
 
     private func execute(_ words: [String]) {
@@ -137,7 +137,7 @@ final class CutScenario {
         cluster.deliver(x, y)
     }
 
-    // MARK: Words
+    // MARK: Output
 
     private func name(_ id: SnapshotID) -> String {
         if id == .none { return "-" }
@@ -185,7 +185,7 @@ final class CutScenario {
         }
     }
 
-    /// Without the numbers of snapshots, which no reader wants.
+    /// Replaces raw snapshot ids, which are unreadable.
     private func words(_ text: String) -> String {
         text.split(separator: " ").map { word in
             let digits = word.prefix { $0.isNumber }

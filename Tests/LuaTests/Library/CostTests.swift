@@ -4,8 +4,7 @@ import Testing
 
 @testable import Lua
 
-/// What a native function does counts as instructions in proportion: otherwise a script could hold up a node for as long as it
-/// likes.
+/// Native functions are charged instructions in proportion to their work. Otherwise a script could block a node indefinitely.
 @Suite struct CostTests {
     private static func limits(_ instructions: Int) -> Limits {
         var limits = Limits()
@@ -32,7 +31,7 @@ import Testing
             "for i = 1, 12 do unpack(list, 1, 7990) end", "for i = 1, 12 do s:byte(1, 7990) end",
             "for i = 1, 12 do pass(s:byte(1, 7990)) end", "table.insert(list, 1, 1) table.remove(list, 1)",
         ])
-    func workIsCounted(_ statement: String) throws {
+    func nativeWorkIsCharged(_ statement: String) throws {
         let program = """
             local s, other, t, a = ('1'):rep(1e5), ('1'):rep(1e5), {}, nil
             local json, packed, letters = cjson.encode(s), cmsgpack.pack(s), ('b'):rep(1e5)
@@ -50,10 +49,11 @@ import Testing
         let lines = try LuaProgram.run(program, limits: CostTests.limits(2_000_000))
         #expect(lines.last == "exceeded: instructions")
         let rounds = lines.first?.utf8.count ?? 0
-        #expect(rounds > 2 && rounds < 700, "each of \(rounds) rounds was a long one")
+        #expect(rounds > 2 && rounds < 700, "each of \(rounds) rounds must be charged for its work")
     }
 
-    /// What takes much for each of many arguments, elements or matches ends with the run's last instruction, not with the last of them.
+    /// A function that does expensive work per argument, element or match stops at the instruction limit, without finishing the
+    /// rest.
     @Test(
         .long,
         arguments: [
@@ -65,7 +65,7 @@ import Testing
             "table.insert(numbers, -2^63, 1)", "a = cmsgpack.unpack(('\\144'):rep(7000))",
             "a = ('x'):rep(2000):gsub('x', {x = tiny})", "a = ('x'):rep(2000):gsub('', ('%0'):rep(5e4))",
         ])
-    func runsEndAtTheirLimit(_ statement: String) throws {
+    func nativeFunctionsStopAtTheInstructionLimit(_ statement: String) throws {
         let program = """
             local s, tiny, a = ('1'):rep(1e5), 1.2345e-300, nil
             local numbers, texts, same, wide = {}, {}, {}, {}
@@ -82,7 +82,7 @@ import Testing
         #expect(instructions < 2_100_000)
     }
 
-    /// Native functions that call native ones again and again.
+    /// Native functions that call other native functions in a loop.
     @Test(
         .long,
         arguments: [

@@ -4,8 +4,7 @@ import Testing
 
 @testable import Lua
 
-/// Generated calls of the library, compared with what the same program gives elsewhere. `CORACLE_LUA_SEEDS=first:last` runs other
-/// seeds.
+/// Compares generated library calls with `lua5.1` and Redis. `CORACLE_LUA_SEEDS=first:last` runs other seeds.
 @Suite struct LibraryDifferentialTests {
     private static func compare(_ calls: [String], _ mine: [String], _ theirs: [String]) {
         #expect(mine.count == calls.count && theirs.count == calls.count)
@@ -17,7 +16,7 @@ import Testing
     }
 
     @Test(.enabled(if: LuaPeer.isInstalled, "lua5.1 is not installed"), arguments: Peers.seeds(default: 1...2))
-    func textsAgreeWithLua(_ seed: UInt64) throws {
+    func stringLibraryAgreesWithLua(_ seed: UInt64) throws {
         var random = SampleGenerator(seed)
         let calls = (0..<6000).map { _ in random.stringCall() }
         let program = LuaProgram.trying(calls)
@@ -25,7 +24,7 @@ import Testing
     }
 
     @Test(.long, .enabled(if: RedisPeer.isInstalled, "redis-server is not installed"), arguments: Peers.seeds(default: 1...2))
-    func additionsAgreeWithRedis(_ seed: UInt64) throws {
+    func redisLibrariesAgreeWithRedis(_ seed: UInt64) throws {
         var random = SampleGenerator(seed)
         let calls = (0..<6000).map { _ in random.additionCall() }
         let theirs = try RedisPeer.lines(LuaProgram.trying(calls, end: "return table.concat(out, '\\n')"))
@@ -34,7 +33,7 @@ import Testing
 
     /// `os` is in Redis from 7.4 on.
     @Test(.enabled(if: RedisPeer.isInstalled, "redis-server is not installed"))
-    func librariesHaveTheFunctionsOfRedis() throws {
+    func librariesHaveTheSameFunctionsAsRedis() throws {
         let calls = ["string", "math", "table", "coroutine", "cjson", "cmsgpack", "struct", "bit"].map {
             "(function() local t = {} for k, v in pairs(\($0)) do t[k] = type(v) == 'string' and v or type(v) end return t end)()"
         }

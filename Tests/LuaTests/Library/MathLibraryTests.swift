@@ -4,7 +4,7 @@ import Testing
 @testable import Lua
 
 @Suite struct MathLibraryTests {
-    /// Numbers of the size that a function has something to say about.
+    /// Returns an argument in the range that is interesting for the function.
     private static func argument(_ name: String, _ random: inout RandomGenerator) -> Double {
         let fraction = Double(random.next() >> 11) * 0x1p-53
         let sign = random.chance(1, in: 2) ? 1.0 : -1
@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    /// Steps from one double to another.
+    /// The distance between two doubles in units in the last place.
     private static func distance(_ a: Double, _ b: Double) -> UInt64 {
         if a.isNaN || b.isNaN { return a.isNaN == b.isNaN ? 0 : .max }
         if a == b { return a.sign == b.sign ? 0 : .max }
@@ -32,7 +32,7 @@ import Testing
         return a.bitPattern > b.bitPattern ? a.bitPattern - b.bitPattern : b.bitPattern - a.bitPattern
     }
 
-    /// glibc is off by less than one unit for most of these, and so are we.
+    /// For most of these functions, both glibc and Coracle are accurate to less than one unit.
     @Test(
         .enabled(if: LuaPeer.isInstalled, "lua5.1 is not installed"),
         arguments: [
@@ -85,13 +85,13 @@ import Testing
                 }
             }
         }
-        // Nearly all results are those of the C library to the last bit.
+        // Nearly all results are bit-identical to the C library's.
         let equal = differences[0] ?? 0
         #expect(Double(equal) > 0.8 * Double(calls.count), "\(differences)")
     }
 
-    /// Exact bits: a machine on which one of these differs would give another answer than the others.
-    @Test func resultsHaveTheseBits() throws {
+    /// A machine that computed different bits would diverge from the other replicas.
+    @Test func resultsAreBitForBitStable() throws {
         let engine = Engine()
         func bits(_ name: String, _ arguments: Double...) throws -> UInt64 {
             try engine.call(engine.function("math", name), arguments.map { Value($0) })[0].asNumber.bitPattern
@@ -107,22 +107,23 @@ import Testing
         #expect(sum == 2_694_113_171_258_069_408)
     }
 
-    /// What the first script gets in a new Redis 7.0. (The next one there goes on with the sequence; here the host gives a seed.)
-    @Test func seedZeroGivesTheNumbersOfRedis() throws {
+    /// The numbers that the first script gets in a fresh Redis 7.0. Redis continues the sequence in the next script, but here the
+    /// host supplies a seed.
+    @Test func seedZeroMatchesRedis() throws {
         let engine = Engine()
         let source = "return string.format('%.17g %.17g %d', math.random(), math.random(), math.random(100))"
         let script = try LuaProgram.compile(source, engine)
         for _ in 0..<2 {
             engine.begin(seed: 0)
             engine.call(script.function, with: [])
-            guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the script ends"); return }
+            guard case .finished(let values) = engine.resume(budget: 1000) else { Issue.record("the script must finish"); return }
             #expect(values.first?.string?.text == "0.39646477363839039 0.84048536971234034 36")
             engine.end()
         }
     }
 
     /// `math.randomseed(42)` and then `math.random` in Redis 7.0.
-    @Test func aSeedGivesTheNumbersOfRedis() throws {
+    @Test func randomseedMatchesRedis() throws {
         let engine = Engine()
         _ = try engine.call(engine.function("math", "randomseed"), [Value(42)])
         func random(_ arguments: Int...) throws -> Double {

@@ -43,10 +43,12 @@ import Testing
             ("2.4703282292062328e-324", .leastNonzeroMagnitude),
             ("0e999999999999999999999", 0),
         ] as [(String, Double)])
-    func textsAreNumbers(_ text: String, _ value: Double) { #expect(NumberTextTests.parse(text)?.bitPattern == value.bitPattern) }
+    func numericStringsAreParsed(_ text: String, _ value: Double) {
+        #expect(NumberTextTests.parse(text)?.bitPattern == value.bitPattern)
+    }
 
     @Test(arguments: ["", " ", "a", "1a", "1 2", "0x", "0xg", "--1", "- 1", "+", ".", "e5", "1e", "1e+", "\0", "١"])
-    func othersAreNone(_ text: String) { #expect(NumberTextTests.parse(text) == nil) }
+    func nonNumericStringsAreRejected(_ text: String) { #expect(NumberTextTests.parse(text) == nil) }
 
     @Test(
         arguments: [
@@ -54,16 +56,16 @@ import Testing
             ("-1", 16, 0x1p64),
             ("99999999999999999999999", 11, 0x1p64),
         ] as [(String, Int, Double)])
-    func basesAreRead(_ text: String, _ radix: Int, _ value: Double) {
+    func numbersAreParsedInOtherBases(_ text: String, _ radix: Int, _ value: Double) {
         #expect(Array(text.utf8).withView { NumberText.parse($0, radix: radix) } == value)
     }
 
     @Test(arguments: [("8", 8), ("", 10), ("1.0", 10 + 1), ("0x", 16), ("1 1", 2)])
-    func basesHaveTheirDigits(_ text: String, _ radix: Int) {
+    func digitsOutsideTheBaseAreRejected(_ text: String, _ radix: Int) {
         #expect(Array(text.utf8).withView { NumberText.parse($0, radix: radix) } == nil)
     }
 
-    /// Doubles of all sizes, many of them close to where rounding changes.
+    /// Doubles of all magnitudes, many of them close to a rounding boundary.
     static func value(_ random: inout RandomGenerator) -> Double {
         switch random.index(below: 6) {
         case 0: return Double(bitPattern: random.next())
@@ -117,7 +119,7 @@ import Testing
         let theirs = try LuaPeer.lines(program)
         #expect(theirs.count == ours.count)
         for (mine, other) in zip(ours, theirs) where mine != other {
-            // glibc leaves the zeros of "%#g" out where rounding makes a power of ten.
+            // glibc omits the zeros of "%#g" when rounding produces a power of ten.
             if other.contains("1.e") || other.contains("1.E") { continue }
             Issue.record("\(mine) instead of \(other)")
             break

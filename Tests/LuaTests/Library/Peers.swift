@@ -1,23 +1,23 @@
 import Foundation
 
-/// Debian's `lua5.1`, where it is installed: the test peer for what the language and its library give.
+/// Debian's `lua5.1`, if installed: the reference for the language and its standard library.
 enum LuaPeer {
     static let path = "/usr/bin/lua5.1"
     static let isInstalled = FileManager.default.isExecutableFile(atPath: path)
 
-    /// Runs a program, whose messages call it "program.lua", to its end and returns the lines that it prints.
+    /// Runs a program as "program.lua" and returns the lines that it prints.
     static func lines(_ program: String) throws -> [String] {
         try Peers.withDirectory(program, "program.lua") { try Peers.lines(of: path, ["program.lua"], in: $0) }
     }
 }
 
-/// A `redis-server` behind a socket in a temporary directory: the peer for the libraries that Redis adds.
+/// A `redis-server` on a Unix socket in a temporary directory: the reference for the libraries that Redis adds.
 enum RedisPeer {
     static let isInstalled = ["/usr/bin/redis-server", "/usr/bin/redis-cli"].allSatisfy {
         FileManager.default.isExecutableFile(atPath: $0)
     }
 
-    /// The server ends before the program that starts it: a process that stays would keep the pipes of other tests open.
+    /// The server exits before the script that starts it. A leftover process would keep other tests' pipes open.
     private static let program = """
         redis-server --port 0 --unixsocket s --save '' --appendonly no --dir . >/dev/null &
         for try in $(seq 100); do redis-cli -s s ping >/dev/null 2>&1 && break; sleep 0.1; done
@@ -26,14 +26,14 @@ enum RedisPeer {
         wait
         """
 
-    /// Runs a script that returns a text, and returns the lines of that.
+    /// Runs a script that returns a string, and returns that string's lines.
     static func lines(_ script: String) throws -> [String] {
         try Peers.withDirectory(script, "script.lua") { try Peers.lines(of: "/bin/sh", ["-c", program], in: $0) }
     }
 }
 
 enum Peers {
-    /// The seeds to try: those that `CORACLE_LUA_SEEDS=first:last` says, or a few.
+    /// The seeds from `CORACLE_LUA_SEEDS=first:last`, or a few by default.
     static func seeds(default few: ClosedRange<UInt64>) -> ClosedRange<UInt64> {
         let words = ProcessInfo.processInfo.environment["CORACLE_LUA_SEEDS"]?.split(separator: ":") ?? []
         guard words.count == 2, let first = UInt64(words[0]), let last = UInt64(words[1]), first <= last else { return few }
@@ -49,7 +49,7 @@ enum Peers {
         return try body(directory)
     }
 
-    /// Runs a program to its end and returns the lines that it prints. A line may hold any bytes: each is a character.
+    /// Runs a program and returns the lines that it prints. Each byte becomes one character, so the output may be binary.
     static func lines(of path: String, _ arguments: [String], in directory: URL) throws -> [String] {
         let process = Process()
         process.executableURL = URL(filePath: path)

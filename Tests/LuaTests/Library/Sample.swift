@@ -2,7 +2,7 @@ import Base
 
 @testable import Lua
 
-/// A value that a test gives to a function of the library, as Lua source.
+/// An argument for a library function, which can be written as Lua source.
 indirect enum Sample {
     case `nil`, null
     case boolean(Bool)
@@ -17,7 +17,7 @@ indirect enum Sample {
         .table(values.enumerated().map { (.number(Double($0.offset + 1)), $0.element) })
     }
 
-    /// The value as an expression. Numbers are read from texts: a constant -0 may become 0 in Lua 5.1.
+    /// The value as an expression. Numbers are parsed from strings, because Lua 5.1 may turn a constant -0 into 0.
     var source: String {
         switch self {
         case .nil: "nil"
@@ -31,14 +31,14 @@ indirect enum Sample {
         }
     }
 
-    /// A call of a function of the library.
+    /// The source of a call to a library function.
     static func call(_ function: String, _ arguments: [Sample]) -> String {
         "\(function)(\(arguments.map(\.source).joined(separator: ", ")))"
     }
 }
 
 extension LuaProgram {
-    /// Shows values so that all their bytes are seen, and tables in the order of what is shown.
+    /// Prints values with all their bytes visible, and table entries sorted by their printed form.
     private static let prelude = """
         local N, F = tonumber, string.format
         local out = {}
@@ -62,14 +62,14 @@ extension LuaProgram {
 
         """
 
-    /// A program that tries expressions one after the other and shows in a line what each gives.
+    /// A program that evaluates each expression and prints its result on one line.
     static func trying(_ expressions: [String], end: String = "print(table.concat(out, '\\n'))") -> String {
         prelude + expressions.map { "P(pcall(function() return \($0) end))\n" }.joined() + end
     }
 
-    /// What expressions give.
+    /// Returns the result of each expression.
     static func results(of expressions: [String], limits: Limits = Limits()) throws -> [String] {
-        // Positions are the same for all of them and left out.
+        // Strips the source position, which is the same for all errors.
         try run(trying(expressions), name: "@test", limits: limits).map { line in
             line.hasPrefix("error: test:") ? "error: " + line.split(separator: " ", maxSplits: 2).dropFirst(2).joined() : line
         }

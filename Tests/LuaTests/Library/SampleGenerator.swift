@@ -2,7 +2,7 @@ import Base
 
 @testable import Lua
 
-/// Seeded calls of the library's functions, with arguments near to what matters to each.
+/// Generates library calls from a seed, with arguments near each function's edge cases.
 struct SampleGenerator {
     var random: RandomGenerator
 
@@ -19,7 +19,7 @@ struct SampleGenerator {
         .number(Double(random.index(below: random.chance(1, in: 4) ? 300 : 12) - random.index(below: 8)))
     }
 
-    /// A place in a text, or far from it.
+    /// An index inside a string, or far outside it.
     mutating func place() -> Sample {
         if !random.chance(1, in: 12) { return spoiled(integer()) }
         return .number(
@@ -30,7 +30,7 @@ struct SampleGenerator {
         random.chance(1, in: 2) ? integer() : .number(NumberTextTests.value(&random))
     }
 
-    /// Now and then something else.
+    /// Sometimes replaces the sample with a different value.
     mutating func spoiled(_ sample: Sample) -> Sample {
         if !random.chance(1, in: 25) { return sample }
         return pick([.nil, .boolean(true), .text("x"), .text(" 12 "), .number(3.7), .table([])])
@@ -56,7 +56,7 @@ struct SampleGenerator {
 
     mutating func directive() -> (text: String, argument: Sample) {
         var text = "%"
-        // Without "#", which glibc gets wrong in places.
+        // Omits "#", which glibc sometimes gets wrong.
         for _ in 0..<random.index(below: 3) { text += pick(["-", "+", " ", "0"]) }
         if random.chance(1, in: 2) { text += "\(random.index(below: 30))" }
         if random.chance(1, in: 3) { text += ".\(random.index(below: 25))" }
@@ -117,7 +117,7 @@ struct SampleGenerator {
         }
     }
 
-    // MARK: what Redis adds
+    // MARK: libraries that Redis adds
 
     mutating func additionCall() -> String {
         switch random.index(below: 12) {
@@ -154,7 +154,7 @@ struct SampleGenerator {
         }
     }
 
-    /// A copy of `cjson` with a setting, and what it makes of a value.
+    /// A call on a new `cjson` instance with one setting changed.
     private mutating func settingsCall() -> String {
         let choices: [Sample] = [
             .boolean(true), .boolean(false), .text("on"), .text("null"), .text("x"), .number(0), .number(1), .number(3), .nil,
@@ -178,7 +178,7 @@ struct SampleGenerator {
         return "(function() local j = cjson.new() \(Sample.call("j." + setting, arguments)) return \(use) end)()"
     }
 
-    /// A value that can be written as JSON, mostly.
+    /// A value that can usually be encoded as JSON.
     mutating func value(depth: Int) -> Sample {
         switch random.index(below: depth == 0 ? 5 : 8) {
         case 0: return .string(bytes("a\"/\\\n\u{7F}\u{1}é", most: 40))
@@ -186,7 +186,7 @@ struct SampleGenerator {
         case 3: return .boolean(random.chance(1, in: 2))
         case 4: return random.chance(1, in: 20) ? .builtin("string.len") : .null
         case 5, 6: return .array((0..<random.index(below: 5)).map { _ in value(depth: depth - 1) })
-        // One key: the order of several is another one elsewhere.
+        // Only one key, because the order of several keys differs between implementations.
         default: return .table([(random.chance(1, in: 3) ? integer() : .string(bytes("ab/", most: 3)), value(depth: depth - 1))])
         }
     }

@@ -3,7 +3,7 @@ import Testing
 @testable import Lua
 
 @Suite struct StringLibraryTests {
-    /// Checks what expressions give.
+    /// Checks the result of each expression.
     static func expect(_ pairs: [(expression: String, result: String)], sourceLocation: SourceLocation = #_sourceLocation) throws
     {
         let results = try LuaProgram.results(of: pairs.map(\.expression))
@@ -34,7 +34,7 @@ import Testing
         ])
     }
 
-    @Test func mistakesSaySo() throws {
+    @Test func invalidPatternsGiveErrors() throws {
         let cases = [
             ("('a'):match('%')", "malformed pattern (ends with '%')"), ("('a'):match('[a')", "malformed pattern (missing ']')"),
             ("('a'):match('[]')", "malformed pattern (missing ']')"), ("('a'):match('(a')", "unfinished capture"),
@@ -54,9 +54,9 @@ import Testing
         try StringLibraryTests.expect(cases.map { ($0.0, "error: " + $0.1) })
     }
 
-    /// Each of these would take a backtracking matcher without a limit longer than anybody waits.
+    /// Each of these would take exponential time in a backtracking matcher without a limit.
     @Test(arguments: ["('a*'):rep(40) .. 'b'", "('.-'):rep(30) .. 'b'", "('a?'):rep(100) .. 'b'"])
-    func patternsThatExplodeEnd(_ pattern: String) throws {
+    func exponentialPatternsStopAtTheInstructionLimit(_ pattern: String) throws {
         var limits = Limits()
         limits.instructionsMax = 1_000_000
         #expect(
@@ -65,7 +65,7 @@ import Testing
             ])
     }
 
-    /// What is still to be tried lies in the heap, not on the stack of the process.
+    /// The backtracking state is on the heap, not on the process's stack.
     @Test func patternsMayBeLong() throws {
         try StringLibraryTests.expect([("('a'):rep(30000):find(('a?'):rep(30000))", "-> 1 30000")])
     }

@@ -64,14 +64,14 @@ import Testing
         #expect(bounded.instructions > earlier.instructions + 10_000)
     }
 
-    @Test func aSortThatFailsAtOnceCountsItsLookAtTheElements() throws {
+    @Test func sortThatFailsEarlyIsChargedForItsScan() throws {
         let program =
             "local t = {} for i = 1, 2^15 do t[i] = i end t[2^15] = {} while true do write('.') pcall(table.sort, t) end"
         let lines = try LuaProgram.run(program, limits: limits(instructions: 2_000_000))
         #expect(lines.last == "exceeded: instructions" && (3..<700).contains(lines[0].count))
     }
 
-    @Test func aLongChunkNameIsShownByItsStart() throws {
+    @Test func longChunkNameIsTruncated() throws {
         let lines = try LuaProgram.run("for n = 43, 45 do print(select(2, pcall(loadstring('error(1)', ('a'):rep(n))))) end")
         let start = "[string \"" + String(repeating: "a", count: 43)
         #expect(lines == [start + "\"]:1: 1", start + "...\"]:1: 1", start + "...\"]:1: 1"])

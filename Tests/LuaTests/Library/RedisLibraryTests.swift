@@ -3,8 +3,8 @@ import Testing
 @testable import Lua
 
 /// The libraries that Redis adds: `cjson`, `cmsgpack`, `struct`, `bit`.
-@Suite struct AdditionTests {
-    @Test func textsAreJSON() throws {
+@Suite struct RedisLibraryTests {
+    @Test func cjsonEncodesAndDecodes() throws {
         try StringLibraryTests.expect([
             ("cjson.encode({1, 'a/b', cjson.null, true, 0.1})", "-> '[1,\"a\\/b\",null,true,0.1]'"),
             ("cjson.encode({})", "-> '{}'"),
@@ -25,8 +25,8 @@ import Testing
         ])
     }
 
-    /// They hold until the end of the run, and for one copy of the library.
-    @Test func settingsHold() throws {
+    /// Settings last until the end of the run, and apply to one instance of the library.
+    @Test func cjsonSettingsApplyPerInstance() throws {
         try StringLibraryTests.expect([
             ("cjson.encode_sparse_array(true, 1)", "-> true 1 10"), ("cjson.encode({[100] = 1})", "-> '{\"100\":1}'"),
             (
@@ -40,7 +40,7 @@ import Testing
         try StringLibraryTests.expect([("cjson.encode(1234.5)", "-> '1234.5'")])
     }
 
-    @Test func valuesAreMessagePack() throws {
+    @Test func cmsgpackPacksAndUnpacks() throws {
         try StringLibraryTests.expect([
             ("cmsgpack.pack({1, 'a'}, {k = -33}, 1.5, nil)", "-> '\\146\\1\\161a\\129\\161k\\208\\223\\202?\\192\\0\\0\\192'"),
             ("cmsgpack.unpack('\\146\\1\\161a\\195')", "-> {1=1 2='a'} true"), ("cmsgpack.unpack_one('\\1\\2', 1)", "-> -1 2"),
@@ -48,7 +48,7 @@ import Testing
         ])
     }
 
-    @Test func valuesAreStructures() throws {
+    @Test func structPacksAndUnpacks() throws {
         try StringLibraryTests.expect([
             ("struct.pack('>I2hbs', 258, -2, 3, 'ab')", "-> '\\1\\2\\255\\254\\3ab\\0'"),
             ("struct.unpack('<i4bc0', '\\254\\255\\255\\255\\2abc')", "-> -2 'ab' 8"), ("struct.size('!i4bi4')", "-> 12"),
@@ -57,7 +57,7 @@ import Testing
         ])
     }
 
-    @Test func bitsAreCounted() throws {
+    @Test func bitOperationsGiveTheExpectedResults() throws {
         try StringLibraryTests.expect([
             ("bit.tobit(2147483648)", "-> -2147483648"), ("bit.band(255, 15, 6)", "-> 6"),
             ("bit.rol(0x12345678, 4)", "-> 591751041"),

@@ -1,8 +1,9 @@
 import Differential
 import Testing
 
-@Suite struct CrowdTests {
-    /// A server that knows BLPOP and RPUSH of single elements on one list; who came last is served first where it is told to.
+@Suite struct MultiConnectionTests {
+    /// A stub server with BLPOP and RPUSH of single elements on one list. With `servesLast` it serves the newest blocked client
+    /// first.
     private final class OneList: CrowdSubject {
         private var elements: [Word] = []
         private var line: [Int] = []
@@ -38,14 +39,14 @@ import Testing
             CrowdStep(0, "rpush l b"), CrowdStep(3, "rpush l c"),
         ], connections: 4)
 
-    @Test func serversThatDoTheSameAgree() throws {
+    @Test func identicalServersAgree() throws {
         let run = CrowdRun(coracle: OneList(), peer: OneList())
         #expect(try run.run(sequence) == nil)
-        // Whoever waits says nothing.
+        // A blocked connection sends no commands.
         #expect(run.compared == 6 && run.waited == 2 && run.served == 2)
     }
 
-    @Test func whoGotAnElementIsComparedAndTheShortestSequenceFound() throws {
+    @Test func wrongServingOrderIsDetectedAndShrunk() throws {
         let run = CrowdRun(coracle: OneList(servesLast: true), peer: OneList())
         let mismatch = try #require(try run.run(sequence))
         let (short, found) = try run.shrink(sequence, mismatch)
@@ -53,7 +54,7 @@ import Testing
         #expect(CrowdRun.report("it", short, found).contains("[1] pop"))
     }
 
-    @Test func aSequenceIsDrawnFromItsNumber() {
+    @Test func sequenceIsDeterminedBySeedAndNumber() {
         let one = CrowdSequence(seed: 1, number: 5, length: 300)
         #expect(one == CrowdSequence(seed: 1, number: 5, length: 300))
         #expect(one != CrowdSequence(seed: 1, number: 6, length: 300))
@@ -61,7 +62,7 @@ import Testing
             CrowdSequence(seed: 1, number: $0, length: 300).steps.map { String(decoding: $0.words[0], as: UTF8.self) }
         }
         for name in ["multi", "exec", "watch", "blpop", "blmove", "bzpopmin", "xreadgroup", "subscribe", "publish", "client"] {
-            #expect(all.contains(name), "\(name) is never drawn")
+            #expect(all.contains(name), "\(name) is never generated")
         }
     }
 }

@@ -5,8 +5,8 @@ import Testing
 
 @testable import Storage
 
-/// What recovery refuses, what it cuts, and what does not matter.
-@Suite struct DamageTests {
+/// Which corruption recovery rejects, which it truncates, and which is harmless.
+@Suite struct CorruptionTests {
     /// A log of three frames in one segment, two in the next, and a spare.
     static func smallLog(sealed: Bool) throws -> LogRig {
         let rig = try LogRig()
@@ -21,18 +21,18 @@ import Testing
         return rig
     }
 
-    /// Where the last frame lies: file, offset, bytes.
+    /// The location of the last frame: file, offset and size.
     static func lastFrame(_ rig: LogRig) throws -> InspectedRecord {
         var last: InspectedRecord?
         _ = try LogInspector.inspect(rig.disk, identity: LogRig.identity) { if $0.kind == .frame { last = $0 } }
         return try #require(last)
     }
 
-    /// A flipped byte is refused with its file and a place at or before it, or it does not matter. Only in the last frame
-    /// is it taken for a torn write, which is why a log is sealed when it rests.
-    @Test(.long, arguments: [false, true]) func everyByteFlipped(sealed: Bool) throws {
-        let rig = try DamageTests.smallLog(sealed: sealed)
-        let last = try DamageTests.lastFrame(rig)
+    /// A flipped byte is either harmless or rejected, with the file and an offset at or before the byte. Only in the last frame
+    /// is it treated as a torn write, which is why an idle log is sealed.
+    @Test(.long, arguments: [false, true]) func everyFlippedByteIsDetectedOrHarmless(sealed: Bool) throws {
+        let rig = try CorruptionTests.smallLog(sealed: sealed)
+        let last = try CorruptionTests.lastFrame(rig)
         let original = rig.disk.files
         #expect(original.count == 3)
         var outcomes: (refused: Int, harmless: Int, cut: Int) = (0, 0, 0)
@@ -69,7 +69,7 @@ import Testing
     /// Frame header, hard state, entry of 100 bytes (its padding does not count), commit hint (from the second frame on).
     private var frameBytes: Int { 48 + 32 + 132 + 32 }
 
-    @Test func aMissingSegmentIsRefused() throws {
+    @Test func missingSegmentIsRejected() throws {
         for missing in ["log-0000000000000001", "log-0000000000000002", "log-0000000000000003"] {
             let rig = try LogRig()
             for index in 1...12 {
@@ -90,7 +90,7 @@ import Testing
         }
     }
 
-    @Test func aMissingBeginningIsRefusedEvenWithoutEntries() throws {
+    @Test func missingFirstSegmentIsRejectedEvenWithoutEntries() throws {
         let rig = try LogRig()
         for term in 1...5 {
             rig.append(hardState: HardState(term: Term(UInt64(term)), vote: NodeID(1)))
@@ -100,8 +100,8 @@ import Testing
         expectDamage(rig, file: "log-0000000000000002", offset: 0)
     }
 
-    @Test func aShortenedOrMisnamedSegmentIsRefused() throws {
-        let rig = try DamageTests.smallLog(sealed: false)
+    @Test func truncatedOrMisnamedSegmentIsRejected() throws {
+        let rig = try CorruptionTests.smallLog(sealed: false)
         let files = rig.disk.files
         rig.disk.files["log-0000000000000002"]?.removeLast(4096)
         expectDamage(rig, file: "log-0000000000000002", offset: 12288)
@@ -119,7 +119,7 @@ import Testing
     private func expectDamage(_ rig: LogRig, file: String, offset: Int, at location: SourceLocation = #_sourceLocation) {
         do {
             _ = try rig.recovered()
-            Issue.record("damage was accepted", sourceLocation: location)
+            Issue.record("the corrupt log was accepted", sourceLocation: location)
         } catch StorageError.damaged(let found, let place, _) {
             #expect(found == file && place == offset, sourceLocation: location)
         } catch {
@@ -127,8 +127,8 @@ import Testing
         }
     }
 
-    @Test func anotherNodesLogIsRefused() throws {
-        let rig = try DamageTests.smallLog(sealed: false)
+    @Test func anotherNodesLogIsRejected() throws {
+        let rig = try CorruptionTests.smallLog(sealed: false)
         var other = LogRig.identity
         other.nodeID = NodeID(4)
         expectRefusal(rig, other, "node 3")
@@ -143,7 +143,7 @@ import Testing
     private func expectRefusal(_ rig: LogRig, _ identity: NodeIdentity, _ text: String) {
         do {
             _ = try LogRig(rig.disk, identity: identity)
-            Issue.record("it was accepted")
+            Issue.record("recovery must fail")
         } catch StorageError.wrongIdentity(let file, let reason) {
             #expect(file == "log-0000000000000001" && reason.contains(text))
         } catch {
@@ -151,8 +151,8 @@ import Testing
         }
     }
 
-    @Test func anotherFormatVersionIsRefused() throws {
-        let rig = try DamageTests.smallLog(sealed: false)
+    @Test func unknownFormatVersionIsRejected() throws {
+        let rig = try CorruptionTests.smallLog(sealed: false)
         var header = Array(try #require(rig.disk.files["log-0000000000000001"]).prefix(68))
         header[8] = 3
         let sum = header.withView { CRC32C.checksum($0.slice(0, 64)) }
@@ -161,15 +161,15 @@ import Testing
         #expect(throws: StorageError.unsupportedVersion(file: "log-0000000000000001", version: 3)) { try rig.recovered() }
     }
 
-    @Test func aFileThatCannotBeReadIsRefused() throws {
-        let rig = try DamageTests.smallLog(sealed: false)
+    @Test func unreadableFileFailsRecovery() throws {
+        let rig = try CorruptionTests.smallLog(sealed: false)
         rig.disk.unreadable = "log-0000000000000002"
         #expect(throws: StorageError.system(file: "log-0000000000000002", operation: "read", reason: "it can't be read")) {
             try rig.recovered()
         }
     }
 
-    @Test func theHeaderOfASegmentWithoutFramesDoesNotMatter() throws {
+    @Test func headerOfAnEmptySegmentMayBeCorrupt() throws {
         // The crash came after the header of the second segment and before its first frame.
         let rig = try LogRig()
         for index in 1...3 {
@@ -188,7 +188,7 @@ import Testing
         #expect(try next.recovered().found.records == rig.appended)
     }
 
-    @Test func aLostLastFrameOfAFullSegmentIsRefusedWhenTheNextHasBegun() throws {
+    @Test func corruptLastFrameIsRejectedOnceTheNextSegmentHasStarted() throws {
         let rig = try LogRig()
         for index in 1...3 {
             rig.append(entries: [entry(UInt64(index))])
@@ -203,7 +203,7 @@ import Testing
     }
 
     @Test func unfinishedCreationsAreRemovedAndOtherFilesLeftAlone() throws {
-        let rig = try DamageTests.smallLog(sealed: false)
+        let rig = try CorruptionTests.smallLog(sealed: false)
         rig.disk.files["log-0000000000000007.new"] = [1, 2, 3]
         rig.disk.files["identity"] = [4]
         rig.disk.files["log-7"] = [5]
@@ -218,9 +218,9 @@ import Testing
         #expect(next.found.records == rig.appended && next.disk.errors.isEmpty)
     }
 
-    /// A client that stores bytes which look like a frame can't make recovery believe that one follows a torn tail:
-    /// it does not know the salt.
-    @Test func storedBytesDoNotPassForAFrame() throws {
+    /// A client can't make recovery see a valid frame after a torn tail by storing bytes that look like one, because it doesn't
+    /// know the salt.
+    @Test func storedBytesAreNotMistakenForAFrame() throws {
         let other = try LogRig(identity: NodeIdentity(clusterID: ClusterID(high: 1, low: 2), nodeID: NodeID(3), salt: 1))
         for index in 1...3 {
             other.append(entries: [entry(UInt64(index))])
@@ -240,7 +240,7 @@ import Testing
 }
 
 extension String {
-    /// The segment before, for names that end in a digit above 1.
+    /// The name of the previous segment, for names that end in a digit above 1.
     fileprivate func replacingLast() -> String {
         String(dropLast()) + String((last?.wholeNumberValue ?? 1) - 1)
     }
