@@ -2,7 +2,7 @@ import Base
 import Node
 import Posix
 
-/// Busy keepalives ("pulses") during a turn that runs scripts. The backend is idle while the node executes, so another thread may
+/// Busy keepalives during a turn that runs scripts. The backend is idle while the node executes, so another thread may
 /// send.
 extension Server {
     /// Ends the node's turn and stops the keepalives.

@@ -107,7 +107,7 @@ enum Metrics {
 /// The Prometheus name of a `Figure`. It follows the Prometheus naming guide and uses base units.
 struct MetricName {
     let text: String
-    /// The metric's value is the figure's value divided by 10 to this power.
+    /// The exported value is the metric's value divided by 10 to this power.
     var digits = 0
 
     init(_ text: String, digits: Int = 0) {
@@ -115,7 +115,7 @@ struct MetricName {
         self.digits = digits
     }
 
-    /// Nil for a figure that is not exported. A figure that is not listed below keeps its INFO name.
+    /// Nil for a metric that is not exported. A metric that is not listed below keeps its INFO name.
     init?(_ figure: Figure) {
         if MetricName.omitted.contains(figure.name) { return nil }
         if let name = MetricName.names[figure.name] {
@@ -137,7 +137,7 @@ struct MetricName {
         return (number < 0 ? "-" : "") + Figure.Value.decimal(number.magnitude, digits: digits).text
     }
 
-    /// Figures that are not exported: they duplicate other metrics, can be derived from them, or depend on the client that asks.
+    /// Metrics that are not exported: they duplicate other metrics, can be derived from them, or depend on the client that asks.
     private static let omitted: Set<String> = [
         "uptime_in_days", "used_memory_dataset", "mem_fragmentation_ratio", "mem_fragmentation_bytes", "aof_current_size",
         "instantaneous_ops_per_sec", "instantaneous_input_kbps", "instantaneous_output_kbps", "total_reads_processed",
@@ -173,16 +173,16 @@ struct MetricName {
         "disk_room_bytes": MetricName("disk_free_bytes"),
     ]
 
-    /// The names of all figures that these tables mention.
+    /// The names of all metrics that these tables mention.
     static var allNamed: Set<String> { omitted.union(names.keys).union(states.keys).union(columns.keys) }
 
-    /// Text figures that take one of a fixed set of values.
+    /// Text metrics that take one of a fixed set of values.
     static let states: [String: (name: String, values: [String])] = [
         "raft_role": ("raft_role", ["leader", "follower", "candidate"]), "standing": ("standing", ["whole", "returning"]),
         "rdb_last_bgsave_status": ("state_file_outcome", ["ok", "err"]),
     ]
 
-    /// For a `rows` figure: the label that identifies a row, and the metric for each column.
+    /// For a `rows` metric: the label that identifies a row, and the metric for each column.
     struct Columns {
         struct Column {
             let column: String

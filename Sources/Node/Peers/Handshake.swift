@@ -79,7 +79,7 @@ final class Handshake {
     func takeRejection(_ payload: ByteView, on link: PeerLink) {
         defer { transport.close(link) }
         if let node = link.peer {
-            // A node that this one merely inquired of may be just as far behind, which is no error.
+            // A node that this one only probed may lag just as much, which is not an error.
             guard let peer = transport[node], peer.lastFailure != payload.text else { return }
             peer.lastFailure = payload.text
         }

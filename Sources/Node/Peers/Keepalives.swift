@@ -81,7 +81,7 @@ final class Keepalives: NodeComponent {
             ? context.options.raft.electionTimeoutMax : context.options.linkSilenceMax
     }
 
-    /// A keepalive has the term, a leader's durable index (for `PeerMemory`), disk space, connectivity, the clock and the vitals.
+    /// A keepalive has the term, a leader's durable index (for `PeerMemory`), disk space, connectivity, the clock and node health.
     func send(on link: PeerLink, _ vitals: Vitals? = nil) {
         transport.send(.presence, on: link) { output in
             output.append(integer: replica.raft.term.rawValue)

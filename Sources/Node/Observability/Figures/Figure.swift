@@ -3,7 +3,7 @@ import Consensus
 import Database
 import Storage
 
-/// One value that a node reports about itself: an INFO field or a metric.
+/// One value that a node reports about itself, in INFO or to Prometheus.
 ///
 /// Each is defined once, with its help text, in a `FigureSection`. INFO prints them, KV.STATUS and MEMORY STATS show some under
 /// other names (`FigureReply`), and docs/reference/figures.md is generated from them.
@@ -22,7 +22,7 @@ struct Figure: Sendable {
         case rows
     }
 
-    /// The value of a figure at one moment.
+    /// The value of a metric at one moment.
     enum Value: Sendable {
         case integer(Int64)
         /// A fixed-point number with `digits` decimal places.
@@ -33,7 +33,7 @@ struct Figure: Sendable {
         case rows([Row])
     }
 
-    /// One row of a `rows` figure.
+    /// One row of a `rows` metric.
     struct Row: Sendable {
         let name: String
         let columns: [(name: String, value: Value)]

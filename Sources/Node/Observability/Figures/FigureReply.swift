@@ -1,12 +1,12 @@
 import Base
 import RESP
 
-/// A selection of figures under the names that one command's reply uses.
+/// A selection of metrics under the names that one command's reply uses.
 struct FigureReply: Sendable {
     /// For `rows`, a `*` in the name stands for the names of the row and column.
     let figures: [(name: String, figure: Figure)]
 
-    /// - Parameter names: maps each name in the reply to the figure's name in INFO.
+    /// - Parameter names: maps each name in the reply to the metric's name in INFO.
     private init(_ names: KeyValuePairs<String, String>) {
         figures = names.map { ($0.key, FigureSection.figure($0.value)) }
     }

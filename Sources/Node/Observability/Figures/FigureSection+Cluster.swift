@@ -190,7 +190,7 @@ extension FigureSection {
             .times("reply_hold", "Time that replies are held back during a strict snapshot.") { $0.statistics.holdTime },
         ])
 
-    /// Figures that INFO does not show.
+    /// Metrics that INFO does not show.
     static let besides: [Figure] = [
         .gauge("keys", "Keys in all databases.") { source in (0..<16).reduce(0) { $0 + source.machine.keyCount($1) } },
         .gauge("client_buffer_bytes", "Memory used by client input and output buffers, in bytes.") { source in

@@ -1,6 +1,6 @@
 import Base
 
-/// Figures that INFO shows under one heading.
+/// Metrics that INFO shows under one heading.
 struct FigureSection: Sendable {
     let name: String
     /// When INFO shows the section.
@@ -24,7 +24,7 @@ struct FigureSection: Sendable {
         commandStatistics, latencyStatistics, sentinel,
     ]
 
-    /// Looks up a figure by name, including those that INFO does not show.
+    /// Looks up a metric by name, including those that INFO does not show.
     static func figure(_ name: String) -> Figure {
         let figure = (all.flatMap(\.figures) + FigureSection.besides).first { $0.name == name }
         check(figure != nil, "a reply shows only metrics that are defined")
