@@ -3,7 +3,7 @@ import Testing
 
 @testable import Consensus
 
-/// A log given by its entries' terms.
+/// A log defined by the terms of its entries.
 struct TermList: LogReader {
     var terms: [UInt64]
     var lastIndex: LogIndex { LogIndex(UInt64(terms.count)) }
@@ -22,7 +22,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
 }
 
 @Suite struct ElectionSafetyTests {
-    @Test func oneLeaderATermIsFine() throws {
+    @Test func oneLeaderPerTermIsAccepted() throws {
         var checker = ElectionSafety()
         #expect(try checker.leads(NodeID(1), in: Term(1)))
         #expect(try !checker.leads(NodeID(1), in: Term(1)))
@@ -30,7 +30,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         #expect(checker.count == 2)
     }
 
-    @Test func twoLeadersOfOneTermAreFound() {
+    @Test func twoLeadersInOneTermAreDetected() {
         var checker = ElectionSafety()
         let found = violation { () throws(InvariantViolation) in
             try checker.leads(NodeID(1), in: Term(3))
@@ -41,7 +41,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
 }
 
 @Suite struct CommittedLogTests {
-    @Test func nodesThatCommitTheSameAreFine() throws {
+    @Test func matchingCommitsAreAccepted() throws {
         var committed = CommittedLog()
         let log = TermList(terms: [1, 1, 2])
         try committed.commits(NodeID(1), in: Term(2), after: .zero, through: LogIndex(3), log: log)
@@ -50,7 +50,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         #expect(committed.term(at: LogIndex(3)) == Term(2))
     }
 
-    @Test func anotherEntryAtACommittedIndexIsFound() throws {
+    @Test func aDifferentEntryAtACommittedIndexIsDetected() throws {
         var committed = CommittedLog()
         try committed.commits(NodeID(1), in: Term(2), after: .zero, through: LogIndex(2), log: TermList(terms: [1, 2]))
         let found = violation { () throws(InvariantViolation) in
@@ -59,7 +59,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         #expect(found == .stateMachineSafety)
     }
 
-    @Test func aCommitWithoutAnEntryIsFound() {
+    @Test func aCommitWithoutAnEntryIsDetected() {
         var committed = CommittedLog()
         let found = violation { () throws(InvariantViolation) in
             try committed.commits(NodeID(2), in: Term(3), after: .zero, through: LogIndex(2), log: TermList(terms: [1]))
@@ -67,7 +67,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         #expect(found == .stateMachineSafety)
     }
 
-    @Test func aLeaderWithoutACommittedEntryIsFound() throws {
+    @Test func aLeaderWithoutACommittedEntryIsDetected() throws {
         var committed = CommittedLog()
         try committed.commits(NodeID(1), in: Term(2), after: .zero, through: LogIndex(2), log: TermList(terms: [1, 2]))
         for log in [TermList(terms: [1]), TermList(terms: [1, 1, 3])] {
@@ -77,7 +77,7 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         try committed.leads(NodeID(2), in: Term(3), log: TermList(terms: [1, 2, 3]))
     }
 
-    @Test func aLateLeaderOfAnOlderTermNeedNotHaveWhatWasCommittedSince() throws {
+    @Test func aLeaderOfAnOlderTermMayLackEntriesCommittedLater() throws {
         var committed = CommittedLog()
         try committed.commits(NodeID(1), in: Term(4), after: .zero, through: LogIndex(2), log: TermList(terms: [1, 4]))
         try committed.leads(NodeID(2), in: Term(3), log: TermList(terms: [1, 3]))
@@ -92,13 +92,13 @@ private func violation(_ body: () throws(InvariantViolation) -> Void) -> Invaria
         }
     }
 
-    @Test func logsMayDifferFromSomePointOn() {
+    @Test func logsMayDivergeAfterACommonPrefix() {
         #expect(compare([1, 1, 2], [1, 1, 3, 3]) == nil)
         #expect(compare([1, 1, 2], [1, 1]) == nil)
         #expect(compare([], [1]) == nil)
     }
 
-    @Test func logsThatDifferBelowAnEqualEntryAreFound() {
+    @Test func logsThatDifferBeforeAMatchingEntryAreDetected() {
         #expect(compare([1, 1, 3], [1, 2, 3]) == .logMatching)
         #expect(compare([1, 2, 2, 4], [1, 3, 2]) == .logMatching)
     }

@@ -3,14 +3,14 @@ import Testing
 
 @testable import Consensus
 
-/// Quorums, against an oracle that tries every subset.
+/// Checks quorums against an oracle that tries every subset.
 @Suite struct ConfigurationTests {
     /// All subsets of `nodes`.
     private func subsets(_ nodes: [NodeID]) -> [[NodeID]] {
         (0..<(1 << nodes.count)).map { bits in nodes.indices.filter { bits >> $0 & 1 == 1 }.map { nodes[$0] } }
     }
 
-    /// Slow and plain: a quorum has more than half of each set.
+    /// The reference definition: a quorum has more than half of each voter set.
     private func isQuorum(_ members: [NodeID], _ configuration: Configuration) -> Bool {
         let incoming = configuration.voters.filter(members.contains).count
         let outgoing = configuration.outgoing.filter(members.contains).count
@@ -38,14 +38,14 @@ import Testing
         }
     }
 
-    /// What joint consensus stands on: decisions of either set, and of both, never pass each other by.
-    @Test func quorumsOfOneConfigurationMeet() {
+    /// Joint consensus is safe only if any two quorums of a configuration intersect.
+    @Test func quorumsOfOneConfigurationIntersect() {
         let all = subsets((1...5).map { NodeID($0) })
         for configuration in configurations {
             let quorums = all.filter { members in configuration.isQuorum { members.contains($0) } }
             for one in quorums {
                 for other in quorums where !one.contains(where: { node in other.contains(node) }) {
-                    Issue.record("\(configuration): \(one) and \(other) do not meet")
+                    Issue.record("\(configuration): \(one) and \(other) do not intersect")
                 }
             }
         }
@@ -58,7 +58,7 @@ import Testing
             for _ in 0..<4 {
                 let indexes = (0...5).map { _ in LogIndex(generator.next(below: 4)) }
                 let match = { (node: NodeID) in indexes[Int(node.rawValue)] }
-                // The largest index for which some quorum has all of it.
+                // The largest index that every member of some quorum has.
                 var best = LogIndex.zero
                 for members in all where isQuorum(members, configuration) {
                     let least = members.map(match).min() ?? .zero
@@ -83,7 +83,7 @@ import Testing
         }
     }
 
-    @Test func membersAreEverybodyOnceInOrder() {
+    @Test func membersAreSortedAndUnique() {
         let configuration = Configuration(
             voters: [3, 1, 3].map { NodeID($0) }, outgoing: [2, 1].map { NodeID($0) }, learners: [NodeID(9)])
         #expect(configuration.members == [1, 2, 3, 9].map { NodeID($0) })

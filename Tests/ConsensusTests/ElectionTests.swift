@@ -3,12 +3,12 @@ import Testing
 
 @testable import Consensus
 
-/// PreVote (thesis, section 9.6), CheckQuorum (section 6.2), disruptive servers (section 4.2.3), and the short way after
-/// a leader's channel is lost.
+/// PreVote (thesis, section 9.6), CheckQuorum (section 6.2), disruptive servers (section 4.2.3), and the fast election after the
+/// link to the leader is lost.
 @Suite struct ElectionTests {
     // MARK: PreVote
 
-    @Test func preVoteAsksForTheNextTermAndStaysInItsOwn() {
+    @Test func preVoteAsksForTheNextTermWithoutIncrementingIt() {
         var member = Solo([1], term: 4)
         member.pass(.milliseconds(600))
         #expect(member.sent(to: 2).map(\.term) == [Term(5)])
@@ -16,7 +16,7 @@ import Testing
         #expect(member.effects.persist == nil)
     }
 
-    @Test func preVoteIsGrantedWithTheTermItIsForAndPromisesNothing() {
+    @Test func preVoteIsGrantedForTheRequestedTermAndPersistsNothing() {
         var member = Solo([1], term: 4)
         member.receive(.preVoteRequest(voteRequest(last: 1, term: 1)), from: 2, term: 5)
         #expect(member.sent(to: 2).map(\.term) == [Term(5)])
@@ -24,12 +24,12 @@ import Testing
         #expect(member.raft.term == Term(4))
         #expect(member.raft.vote == nil)
         #expect(member.effects.persist == nil)
-        // And again to another one: it is no vote.
+        // A pre-vote is not a vote, so it can also be granted to another candidate.
         member.receive(.preVoteRequest(voteRequest(last: 1, term: 1)), from: 3, term: 5)
         #expect(member.bodies(to: 3) == [.preVoteResponse(granted: true)])
     }
 
-    @Test func preVoteIsRefusedToAnOlderLogOrTerm() {
+    @Test func preVoteIsRefusedForAStaleLogOrTerm() {
         var member = Solo([1, 2], term: 4)
         member.receive(.preVoteRequest(voteRequest(last: 9, term: 1)), from: 2, term: 5)
         #expect(member.bodies(to: 2) == [.preVoteResponse(granted: false)])
@@ -39,7 +39,7 @@ import Testing
         #expect(member.sent(to: 2).map(\.term) == [Term(4)])
     }
 
-    @Test func preVoteIsRefusedByWhoHearsALeader() {
+    @Test func preVoteIsRefusedWhileALeaderIsActive() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 1)
         member.now.instant = member.now.instant + .milliseconds(249)
@@ -50,7 +50,7 @@ import Testing
         #expect(member.bodies(to: 2) == [.preVoteResponse(granted: true)])
     }
 
-    @Test func preVoteOfAnEarlierTermDoesNotElect() {
+    @Test func preVoteGrantsForAnotherTermAreIgnored() {
         var member = Solo(term: 4)
         member.pass(.milliseconds(600))
         member.receive(.preVoteResponse(granted: true), from: 2, term: 4)
@@ -60,7 +60,7 @@ import Testing
         #expect(member.raft.term == Term(4))
     }
 
-    @Test func preVoteRefusedWithANewerTermIsTakenOver() {
+    @Test func aNewerTermInAPreVoteRefusalIsAdopted() {
         var member = Solo(term: 4)
         member.pass(.milliseconds(600))
         member.receive(.preVoteResponse(granted: false), from: 2, term: 9)
@@ -68,10 +68,10 @@ import Testing
         #expect(member.raft.term == Term(9))
     }
 
-    @Test func aMemberThatWasAwayDoesNotDisturbTheGroup() {
+    @Test func aMemberRejoiningAfterAPartitionCausesNoElection() {
         let cluster = TestCluster(3)
         cluster.elect(1)
-        // 3 hears nothing for a long time, and campaigns again and again.
+        // Member 3 is partitioned for a long time and campaigns repeatedly.
         for _ in 0..<20 {
             cluster.advance(.milliseconds(100))
             for id in [1, 2, 3] { cluster.tick(cluster[id]) }
@@ -89,7 +89,7 @@ import Testing
 
     // MARK: Disruptive servers
 
-    @Test func voteRequestsArePassedOverWhileALeaderIsHeard() {
+    @Test func voteRequestsAreIgnoredWhileALeaderIsActive() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 1)
         member.receive(.voteRequest(voteRequest(last: 9, term: 1)), from: 2, term: 7)
@@ -101,12 +101,12 @@ import Testing
         #expect(member.raft.vote == NodeID(2))
     }
 
-    @Test func aLeaderPassesOverVoteRequestsButYieldsToANewerTerm() {
+    @Test func aLeaderIgnoresVoteRequestsButStepsDownForANewerTerm() {
         var member = Solo()
         member.becomeServingLeader()
         member.receive(.voteRequest(voteRequest(last: 9, term: 1)), from: 2, term: 7)
         #expect(member.raft.role == .leader)
-        // The candidate answers the leader's next message with its own term, so it does not stay outside for ever.
+        // The candidate answers the leader's next message with its own term, so it isn't excluded forever.
         var other = Solo(term: 7)
         other.receive(.heartbeat(.init(commitIndex: .zero, readRound: 3)), from: 2, term: 1)
         #expect(other.sent(to: 2).map(\.term) == [Term(7)])
@@ -117,7 +117,7 @@ import Testing
 
     // MARK: CheckQuorum
 
-    @Test func checkQuorumMakesALonelyLeaderStepDown() {
+    @Test func checkQuorumMakesAnIsolatedLeaderStepDown() {
         var member = Solo()
         member.becomeServingLeader()
         member.pass(.milliseconds(400))
@@ -133,7 +133,7 @@ import Testing
         #expect(member.propose("x") == .notLeader(hint: nil))
     }
 
-    @Test func learnersNeitherCampaignNorCount() {
+    @Test func learnersNeitherCampaignNorCountTowardsAQuorum() {
         let configuration = Configuration(
             voters: [NodeID(2), NodeID(3)], learners: [NodeID(1)])
         var learner = Solo(configuration: configuration)
@@ -154,7 +154,7 @@ import Testing
         #expect(leader.raft.commitIndex == LogIndex(1))
         leader.accept(2, from: 2)
         #expect(leader.raft.commitIndex == LogIndex(2))
-        // It lacks an entry, or it would be given a vote.
+        // Keep the learner one entry behind, or it would be promoted.
         _ = leader.propose("x")
         for _ in 0..<12 {
             leader.pass(.milliseconds(50))
@@ -163,9 +163,9 @@ import Testing
         #expect(leader.raft.role == .follower)
     }
 
-    /// Entries come every 50 ms, and the learner answers so many of them late.
+    /// An entry is proposed every 50 ms, and the learner's acknowledgements lag by `lag` entries.
     @Test(arguments: [(3, true), (15, false)] as [(UInt64, Bool)])
-    func aLearnerOnASlowLinkVotesWhileWritesGoOn(lag: UInt64, votes: Bool) {
+    func aLearnerIsPromotedUnderLoadOnlyIfItsLagIsSmall(lag: UInt64, votes: Bool) {
         var leader = Solo(configuration: Configuration(voters: [NodeID(1), NodeID(2)], learners: [NodeID(3)]))
         leader.becomeLeader()
         for _ in 0..<40 {
@@ -179,16 +179,16 @@ import Testing
         #expect(leader.raft.role == .leader && leader.raft.configuration.isVoter(NodeID(3)) == votes)
     }
 
-    // MARK: A lost channel
+    // MARK: Lost links
 
-    @Test func aFollowerThatLosesItsLeadersChannelCampaignsSoon() {
+    @Test func aFollowerCampaignsEarlyWhenItsLinkToTheLeaderIsLost() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 1 << 63)
         member.drain()
         member.pass(.milliseconds(31))
         #expect(member.raft.role == .preCandidate)
-        // Another try after five times as long, then the usual timeout.
+        // The second attempt waits five times as long. After that the normal timeout applies.
         member.pass(.milliseconds(151))
         #expect(member.sent(to: 3).count == 1)
         member.pass(.milliseconds(240))
@@ -197,7 +197,7 @@ import Testing
         #expect(member.sent(to: 3).count == 1)
     }
 
-    @Test func aLostChannelToAnotherFollowerChangesNothing() {
+    @Test func aLostLinkToAnotherFollowerChangesNothing() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.raft.peerReset(NodeID(3), isConnected: false, now: member.now, random: 0)
@@ -206,7 +206,7 @@ import Testing
         #expect(member.raft.role == .follower)
     }
 
-    @Test func whoLostTheLeadersChannelGrantsWhoStillHasItRefuses() {
+    @Test func preVoteIsGrantedOnceTheLinkToTheLeaderIsLost() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
@@ -214,13 +214,13 @@ import Testing
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
         member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
         #expect(member.bodies(to: 3) == [.preVoteResponse(granted: true)])
-        // Hearing the leader again makes up for it.
+        // After another heartbeat from the leader, it refuses again.
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.receive(.preVoteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 2)
         #expect(member.bodies(to: 3) == [.preVoteResponse(granted: false)])
     }
 
-    @Test func aChannelThatComesBackEndsTheHaste() {
+    @Test func aRestoredLinkCancelsTheEarlyElection() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
@@ -230,7 +230,7 @@ import Testing
         #expect(member.raft.role == .follower)
     }
 
-    @Test func oneLostChannelDoesNotUnseatAHealthyLeader() {
+    @Test func oneLostLinkDoesNotDeposeAHealthyLeader() {
         let cluster = TestCluster(3)
         cluster.elect(1)
         cluster.reset(cluster[3], peer: 1, isConnected: false)
@@ -250,8 +250,8 @@ import Testing
         #expect(cluster.raft(1).term == Term(1))
     }
 
-    /// Seeds stand for chance: in nearly all of them a new leader serves within 100 ms, in all within 500 ms.
-    @Test func afterTheLeaderDiesASurvivorServesSoon() {
+    /// Timeouts are random. A new leader serves within 100 ms for nearly all seeds, and within 500 ms for all.
+    @Test func aNewLeaderServesSoonAfterALeaderCrash() {
         var slow = 0
         for seed in 1...UInt64(100) {
             let cluster = TestCluster(3, seed: seed)
@@ -271,7 +271,7 @@ import Testing
         #expect(slow < 10)
     }
 
-    @Test func aChannelThatOpensInACampaignIsAskedAgain() {
+    @Test func voteRequestsAreResentWhenALinkOpens() {
         var member = Solo()
         member.pass(.milliseconds(600))
         member.raft.peerReset(NodeID(2), isConnected: true, now: member.now, random: 0)

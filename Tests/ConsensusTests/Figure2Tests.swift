@@ -3,7 +3,7 @@ import Testing
 
 @testable import Consensus
 
-/// Paper, Figure 2, rule by rule.
+/// The rules of Figure 2 of the Raft paper, one by one.
 @Suite struct Figure2Tests {
     // MARK: RequestVote
 
@@ -22,7 +22,7 @@ import Testing
         #expect(member.bodies(to: 2) == [.voteResponse(granted: true)])
         member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 3, term: 1)
         #expect(member.bodies(to: 3) == [.voteResponse(granted: false)])
-        // Who has the vote gets it again: the first answer may have been lost.
+        // The same candidate gets the vote again, because the first response may have been lost.
         member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 2, term: 1)
         #expect(member.bodies(to: 2) == [.voteResponse(granted: true)])
         #expect(member.raft.vote == NodeID(2))
@@ -68,7 +68,7 @@ import Testing
         var member = Solo([1, 2, 2, 2], term: 3)
         member.receiveAppend(from: 2, term: 3, previous: (4, 3), entries: [3])
         #expect(member.bodies(to: 2) == [rejected(4, hint: 3, term: 2)])
-        // The hint passes over terms that the leader can't have there.
+        // The hint skips terms that the leader can't have at that index.
         member.receiveAppend(from: 2, term: 3, previous: (3, 1), entries: [3])
         #expect(member.bodies(to: 2) == [rejected(3, hint: 1, term: 1)])
         #expect(member.terms == [1, 2, 2, 2])
@@ -86,14 +86,14 @@ import Testing
 
     @Test func appendEntries3KeepsEntriesThatAreAlreadyThere() {
         var member = Solo([1, 1, 1], term: 1)
-        // An old append, late: what follows its entries stays.
+        // A delayed old append doesn't truncate the entries after its own.
         member.receiveAppend(from: 2, term: 1, previous: (0, 0), entries: [1])
         #expect(member.terms == [1, 1, 1])
         #expect(member.bodies(to: 2) == [accepted(1)])
         #expect(member.effects.persist == nil)
     }
 
-    @Test func appendEntries4AppendsWhatIsNew() {
+    @Test func appendEntries4AppendsNewEntries() {
         var member = Solo([1], term: 1)
         member.receiveAppend(from: 2, term: 1, previous: (1, 1), entries: [1, 1])
         #expect(member.terms == [1, 1, 1])
@@ -102,18 +102,18 @@ import Testing
 
     @Test func appendEntries5CommitsUpToTheLastNewEntry() {
         var member = Solo([1, 1, 1], term: 2)
-        // Entry 3 is not known to be the leader's, though the leader has committed more.
+        // Entry 3 is not known to match the leader's log, although the leader's commit index is higher.
         member.receiveAppend(from: 2, term: 2, previous: (1, 1), entries: [1], commit: 9)
         #expect(member.raft.commitIndex == LogIndex(2))
         #expect(member.effects.committed.map(\.index) == [LogIndex(1), LogIndex(2)])
-        // It never goes back.
+        // The commit index never decreases.
         member.receiveAppend(from: 2, term: 2, previous: (1, 1), commit: 1)
         #expect(member.raft.commitIndex == LogIndex(2))
     }
 
     // MARK: Rules for servers
 
-    @Test func allServersApplyInOrderWhatIsCommitted() {
+    @Test func allServersApplyCommittedEntriesInOrder() {
         var member = Solo([1, 1, 1], term: 1, commit: 2)
         #expect(member.raft.commitIndex == LogIndex(2))
         #expect(member.raft.appliedIndex == LogIndex(2))
@@ -121,7 +121,7 @@ import Testing
         #expect(member.effects.committed.map(\.index) == [LogIndex(3)])
     }
 
-    @Test func allServersTakeANewerTermAndFollow() {
+    @Test func allServersAdoptANewerTermAndBecomeFollowers() {
         var member = Solo()
         member.becomeServingLeader()
         member.receive(.heartbeatResponse(readRound: 0), from: 2, term: 9)
@@ -145,7 +145,7 @@ import Testing
                 })
     }
 
-    @Test func followersWaitWhileALeaderSpeaks() {
+    @Test func followersDoNotCampaignWhileHeartbeatsArrive() {
         var member = Solo()
         for _ in 0..<20 {
             member.pass(.milliseconds(100))
@@ -155,14 +155,14 @@ import Testing
         #expect(member.raft.leader == NodeID(2))
     }
 
-    @Test func candidatesIncrementTheTermVoteForThemselvesAndAskAll() {
+    @Test func candidatesIncrementTheTermVoteForThemselvesAndRequestVotes() {
         var member = Solo([1], term: 1)
         member.pass(.milliseconds(600))
         member.receive(.preVoteResponse(granted: true), from: 2, term: 2)
         #expect(member.raft.role == .candidate)
         #expect(member.raft.term == Term(2))
         #expect(member.effects.persist?.hardState == HardState(term: Term(2), vote: NodeID(1)))
-        // Nothing leaves before the vote for itself is durable.
+        // No request is sent before the candidate's own vote is durable.
         #expect(member.effects.messages.isEmpty)
         member.sync()
         #expect(
@@ -198,7 +198,7 @@ import Testing
         #expect(member.raft.role == .follower)
     }
 
-    @Test func candidatesBeginAnewWhenTheTimeoutElapses() {
+    @Test func candidatesStartANewElectionWhenTheTimeoutElapses() {
         var member = Solo()
         member.pass(.milliseconds(600))
         member.receive(.preVoteResponse(granted: true), from: 2, term: 1)
@@ -209,7 +209,7 @@ import Testing
         #expect(member.raft.term == Term(1))
     }
 
-    @Test func leadersAnnounceThemselvesAtOnceWithTheirFirstEntry() {
+    @Test func newLeadersSendAnEmptyEntryAtOnce() {
         var member = Solo([1], term: 1)
         member.becomeLeader()
         for peer in [2, 3] as [UInt32] {
@@ -220,7 +220,7 @@ import Testing
         #expect(member.effects.persist?.entries.map(\.kind) == [.empty])
     }
 
-    @Test func leadersSendHeartbeatsInIdleTimes() {
+    @Test func leadersSendHeartbeatsWhenIdle() {
         var member = Solo()
         member.becomeServingLeader()
         member.pass(.milliseconds(50))
@@ -235,7 +235,7 @@ import Testing
         member.becomeServingLeader()
         #expect(member.propose("x") == .appended(index: LogIndex(2), term: Term(1)))
         member.drain()
-        // To the peer and to the own disk in the same turn.
+        // The entry goes to the peer and to the local disk in the same turn.
         #expect(member.appends(to: 2).first?.entries.map(\.index) == [LogIndex(2)])
         #expect(member.effects.persist?.entries.map(\.index) == [LogIndex(2)])
         #expect(member.effects.committed.isEmpty)
@@ -245,7 +245,7 @@ import Testing
         #expect(member.effects.committed.map(\.index) == [LogIndex(2)])
     }
 
-    @Test func leadersCommitWhatAMajorityOfOthersHasBeforeTheirOwnDisk() {
+    @Test func leadersCommitOnAFollowerMajorityBeforeTheirOwnFsync() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("x")
@@ -256,7 +256,7 @@ import Testing
         #expect(member.effects.committed.map(\.index) == [LogIndex(2)])
     }
 
-    @Test func leadersStepBackByTheHintAfterARejection() {
+    @Test func leadersBacktrackToTheHintAfterARejection() {
         var member = Solo([1, 1, 1, 4, 4, 5, 5, 6, 6, 6], term: 6)
         member.becomeLeader()
         member.sync()
@@ -270,7 +270,7 @@ import Testing
     }
 
     /// Section 5.4.2 and Figure 8.
-    @Test func leadersCommitOlderTermsOnlyThroughTheirOwn() {
+    @Test func leadersCommitOlderEntriesOnlyWithOneOfTheCurrentTerm() {
         var member = Solo([1, 2], term: 3)
         member.becomeLeader()
         member.sync()
@@ -284,7 +284,7 @@ import Testing
         #expect(member.raft.canServe)
     }
 
-    @Test func aSingleVoterCommitsWhatItsOwnDiskHas() {
+    @Test func aSingleVoterCommitsOnceAnEntryIsDurable() {
         var member = Solo(voters: 1)
         member.pass(.milliseconds(600))
         #expect(member.raft.role == .candidate)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Consensus
 
-/// Each checker sees what it is there for: a violation is planted in a good state, and found.
+/// Tests the invariant checkers: each test injects a violation into a valid state and expects it to be detected.
 @Suite struct InvariantTests {
     private func leader() -> Raft {
         var member = Solo([1, 1], term: 1, commit: 2)
@@ -11,7 +11,7 @@ import Testing
         return member.raft
     }
 
-    private static let plantedStates: [(String, @Sendable (inout Raft) -> Void)] = [
+    private static let invalidStates: [(String, @Sendable (inout Raft) -> Void)] = [
         ("applied", { raft in raft.appliedIndex = LogIndex(99) }),
         ("handed out", { raft in raft.handedIndex = LogIndex(99) }),
         ("commit index", { raft in raft.commitIndex = LogIndex(99) }),
@@ -75,8 +75,8 @@ import Testing
         ),
     ]
 
-    @Test(arguments: plantedStates)
-    func aPlantedStateIsFound(words: String, plant: @Sendable (inout Raft) -> Void) {
+    @Test(arguments: invalidStates)
+    func anInvalidStateIsDetected(words: String, plant: @Sendable (inout Raft) -> Void) {
         var raft = leader()
         #expect(RaftInvariants.violation(of: raft) == nil)
         plant(&raft)
@@ -84,7 +84,7 @@ import Testing
         #expect(found?.contains(words) == true, "found: \(found ?? "nothing")")
     }
 
-    private static let plantedChanges: [(String, @Sendable (inout Raft) -> Void)] = [
+    private static let invalidTransitions: [(String, @Sendable (inout Raft) -> Void)] = [
         ("the term went back", { raft in raft.term = Term(1) }),
         ("the vote of term", { raft in raft.vote = NodeID(2) }),
         ("the leader of term", { raft in raft.leader = NodeID(2) }),
@@ -95,8 +95,8 @@ import Testing
         ("used again", { raft in raft.reads.round = 0 }),
     ]
 
-    @Test(arguments: plantedChanges)
-    func aPlantedChangeIsFound(words: String, plant: @Sendable (inout Raft) -> Void) {
+    @Test(arguments: invalidTransitions)
+    func anInvalidTransitionIsDetected(words: String, plant: @Sendable (inout Raft) -> Void) {
         var raft = leader()
         raft.reads.round = 3
         let memory = RaftInvariants.Memory(raft)
@@ -106,7 +106,7 @@ import Testing
         #expect(found?.contains(words) == true, "found: \(found ?? "nothing")")
     }
 
-    @Test func twoLeadersInATermAreFound() {
+    @Test func twoLeadersInATermAreDetected() {
         var invariants = ClusterInvariants()
         let one = leader()
         #expect(invariants.observe(one) == nil)
@@ -116,7 +116,7 @@ import Testing
         #expect(invariants.observe(other)?.contains("election safety") == true)
     }
 
-    @Test func aLeaderThatLacksACommittedEntryIsFound() {
+    @Test func aLeaderThatLacksACommittedEntryIsDetected() {
         var invariants = ClusterInvariants()
         let one = leader()
         let entries = one.entries(from: LogIndex(1), through: LogIndex(3)) ?? []
@@ -126,7 +126,7 @@ import Testing
         #expect(invariants.observe(other)?.contains("leader completeness") == true)
     }
 
-    @Test func differentAppliedEntriesAreFound() {
+    @Test func differentAppliedEntriesAreDetected() {
         var invariants = ClusterInvariants()
         let raft = leader()
         #expect(invariants.observe(committed: makeEntries([1, 1]), by: raft) == nil)
@@ -139,7 +139,7 @@ import Testing
         #expect(invariants.observe(committed: skipped, by: raft)?.contains("passed over") == true)
     }
 
-    @Test func twoVotersInOneChangeAreFoundUnlessEntriesBetweenWereNotSeen() throws {
+    @Test func addingTwoVotersAtOnceIsDetectedUnlessEntriesWereSkipped() throws {
         func change(_ index: UInt64, _ voters: UInt32) -> Entry {
             let configuration = Configuration(voters: (1...voters).map { NodeID($0) })
             return Entry(term: Term(1), index: LogIndex(index), kind: .configuration, payload: configuration.payload)
@@ -150,7 +150,7 @@ import Testing
         #expect(found?.kind == .membership)
     }
 
-    @Test func logsThatDoNotMatchAreFound() {
+    @Test func mismatchedLogsAreDetected() {
         let one = Solo([1, 2, 3], term: 3).raft
         #expect(ClusterInvariants.logMatchingViolation(one, Solo([1, 2, 3, 3], term: 3).raft) == nil)
         #expect(ClusterInvariants.logMatchingViolation(one, Solo([1, 1, 1], term: 3).raft) == nil)

@@ -3,31 +3,32 @@ import Testing
 
 @testable import Consensus
 
-/// Changes of who is in the group, and what is known to go wrong with them.
+/// Membership changes and their known pitfalls.
 @Suite struct MembershipTests {
     private let three = Configuration(voters: (1...3).map { NodeID($0) })
 
-    /// Member 1 leads, everybody has everything, and everybody was heard just now.
+    /// Member 1 is the leader. All peers are caught up and have just responded.
     private func leader(_ configuration: Configuration? = nil) -> Solo {
         var member = Solo(configuration: configuration ?? three)
         member.becomeServingLeader()
         return member
     }
 
-    /// The last entry is durable here and at `peers`.
+    /// Makes the last entry durable on the leader and on `peers`.
     private func commit(_ member: inout Solo, by peers: UInt32...) {
         member.sync()
         for peer in peers { member.accept(member.raft.lastIndex.rawValue, from: peer) }
     }
 
-    /// A heartbeat's time, in which `peers` say that they have everything.
+    /// Lets one heartbeat interval pass, in which `peers` acknowledge the whole log.
     private func beat(_ member: inout Solo, _ peers: UInt32...) {
         member.pass(.milliseconds(50))
         member.sync()
         for peer in peers { member.accept(member.raft.lastIndex.rawValue, from: peer) }
     }
 
-    /// If the learner alone had the new term's entry, it would refuse its vote to an earlier leader whose log has its promotion, and so needs it.
+    /// If only the learner had the new term's entry, it would refuse to vote for an earlier leader. That leader's log may contain
+    /// the learner's promotion, and then it needs the vote.
     @Test func aLearnerGetsNoEntryBeforeTheLeadersFirstCommit() {
         var member = Solo(configuration: Configuration(voters: three.voters, learners: [NodeID(4)]))
         member.becomeLeader()
@@ -57,7 +58,7 @@ import Testing
                 commitIndex: LogIndex(commit), readRound: 0))
     }
 
-    @Test func aNewMemberLearnsAndVotesWhenItIsNear() {
+    @Test func aNewMemberJoinsAsALearnerAndIsPromotedWhenCaughtUp() {
         var member = leader()
         #expect(change(&member, .add(address: "four:7001")) == .appended(index: LogIndex(2), term: Term(1)))
         #expect(member.raft.configuration.learners == [NodeID(4)])
@@ -66,8 +67,8 @@ import Testing
         member.drain()
         #expect(!member.appends(to: 4).isEmpty)
         commit(&member, by: 2)
-        #expect(member.raft.commitIndex == LogIndex(2), "who learns is not counted")
-        // It lacks entries at two looks: nothing changes.
+        #expect(member.raft.commitIndex == LogIndex(2), "a learner doesn't count towards the quorum")
+        // The learner still lags at two checks, so it isn't promoted.
         beat(&member, 2, 3)
         beat(&member, 2, 3)
         #expect(member.raft.configuration.learners == [NodeID(4)])
@@ -81,7 +82,7 @@ import Testing
         #expect(member.raft.commitIndex == LogIndex(3))
     }
 
-    @Test func nothingChangesBeforeAnEntryOfTheOwnTermIsCommitted() {
+    @Test func changesWaitUntilAnEntryOfTheCurrentTermIsCommitted() {
         var member = Solo(configuration: three)
         member.becomeLeader()
         #expect(change(&member, .remove(NodeID(3))) == .busy)
@@ -98,7 +99,7 @@ import Testing
         #expect(change(&member, .add(address: "b:1")) == .appended(index: LogIndex(3), term: Term(1)))
     }
 
-    @Test func aLeaderDoesNotRemoveItselfNorTheLastVoter() {
+    @Test func aLeaderCannotRemoveItselfOrTheLastVoter() {
         var member = leader()
         #expect(change(&member, .remove(NodeID(1))) == .leads)
         #expect(change(&member, .remove(NodeID(9))) == .unknown)
@@ -110,7 +111,7 @@ import Testing
         #expect(change(&alone, .remove(NodeID(1))) == .lastVoter)
     }
 
-    @Test func afterARestartTooNobodyIsSentItsOwnRemoval() {
+    @Test func aMemberBeingRemovedIsStillMarkedLeavingAfterARestart() {
         var member = leader()
         _ = change(&member, .remove(NodeID(3)))
         member.sync()
@@ -119,7 +120,7 @@ import Testing
         #expect(member.raft.progress.map(\.isLeaving) == [false, true])
     }
 
-    @Test func idsNeverComeBack() {
+    @Test func idsAreNeverReused() {
         var member = leader()
         _ = change(&member, .add(address: "a:1"))
         commit(&member, by: 2)
@@ -129,8 +130,8 @@ import Testing
         #expect(member.raft.configuration.learners == [NodeID(5)])
     }
 
-    /// Node 3 is silent: without node 2 the two that are left would have no majority.
-    @Test func whatWouldStandStillIsRefused() {
+    /// Node 3 is unreachable. Without node 2, the remaining two nodes would have no quorum.
+    @Test func aRemovalThatWouldLoseTheQuorumIsRefused() {
         var member = leader()
         for _ in 0..<12 { beat(&member, 2) }
         #expect(change(&member, .remove(NodeID(2))) == .standstill([NodeID(3)]))
@@ -140,8 +141,8 @@ import Testing
         #expect(member.raft.peerIDs == [NodeID(2)])
     }
 
-    /// Node 3 may turn out to have lost its state: then nodes 1 and 3 could never elect anybody.
-    @Test func noChangeCountsOnAMemberThatHasNotAnsweredThisLeader() {
+    /// Node 3 may have lost its data. Then nodes 1 and 3 could never elect a leader.
+    @Test func noChangeReliesOnAMemberThatHasNotAnsweredThisLeader() {
         var member = Solo()
         member.becomeLeader()
         member.sync()
@@ -152,19 +153,19 @@ import Testing
         #expect(change(&member, .remove(NodeID(2))) == .appended(index: LogIndex(2), term: Term(1)))
     }
 
-    @Test func whatIsCutOffCountsNoMore() {
+    @Test func aTruncatedConfigurationChangeIsReverted() {
         var member = Solo([1], term: 1, configuration: three)
         member.receive(.standing(isReturning: true), from: 3, term: 1)
         member.receive(append(three.changed(by: .remove(NodeID(3))), previous: (1, 1), term: 2), from: 2, term: 2)
         #expect(member.raft.configuration.voters == [NodeID(1), NodeID(2)])
         #expect(member.effects.membersChanged)
-        #expect(member.raft.peerIDs == [NodeID(2), NodeID(3)], "it may come back")
+        #expect(member.raft.peerIDs == [NodeID(2), NodeID(3)], "the removal is uncommitted and may be reverted")
         member.receiveAppend(from: 3, term: 3, previous: (1, 1), entries: [3])
         #expect(member.raft.configuration == three)
         #expect(member.raft.progress.position(of: NodeID(3)).map { member.raft.progress[$0].isReturning } == true)
     }
 
-    @Test func aMemberThatWasRemovedDoesNotCampaign() {
+    @Test func aRemovedMemberDoesNotCampaign() {
         var member = Solo([1], term: 1, configuration: three)
         member.receive(append(three.changed(by: .remove(NodeID(1))), previous: (1, 1), term: 2), from: 2, term: 2)
         member.sync()
@@ -175,7 +176,7 @@ import Testing
         #expect(member.raft.role == .follower)
     }
 
-    @Test func aMemberThatWasRemovedEndsNoLeadership() {
+    @Test func aRemovedMemberCannotDeposeTheLeader() {
         var member = leader()
         _ = change(&member, .remove(NodeID(3)))
         commit(&member, by: 2)
@@ -186,7 +187,7 @@ import Testing
         #expect(member.bodies(to: 3) == [.preVoteResponse(granted: false)])
     }
 
-    @Test func aStartFindsTheConfigurationOfTheLog() {
+    @Test func startUpUsesTheConfigurationInTheLog() {
         var disk = TestDisk()
         disk.entries = makeEntries([1, 1, 1])
         let four = three.changed(by: .add(address: "a:1"))
@@ -199,7 +200,7 @@ import Testing
         #expect(raft.isChanging)
     }
 
-    @Test func aStateFileBringsItsConfiguration() {
+    @Test func anInstalledStateFileSetsTheConfiguration() {
         var member = Solo([1], term: 1, configuration: three)
         let other = Configuration(voters: [1, 2, 7].map { NodeID($0) })
         let outcome = member.raft.installed(index: LogIndex(9), term: Term(1), configuration: other, now: member.now)
@@ -208,7 +209,7 @@ import Testing
         #expect(member.raft.peerIDs == [NodeID(2), NodeID(7)])
     }
 
-    @Test func aConfigurationIsReadAsItWasWritten() {
+    @Test func aConfigurationRoundTrips() {
         let one = Configuration(
             voters: [1, 3].map { NodeID($0) }, outgoing: [NodeID(2)], learners: [NodeID(8)],
             addresses: [NodeID(3): "c:7003", NodeID(8): "h:1"], newestID: NodeID(11))
@@ -216,11 +217,11 @@ import Testing
         #expect(one.newestID == NodeID(11))
         for length in 0..<one.payload.count { #expect(Configuration(payload: Array(one.payload.prefix(length))) == nil) }
         #expect(Configuration(payload: one.payload + [0]) == nil)
-        #expect(Configuration(payload: [0, 0, 0, 0, 0, 0, 0]) == nil, "nobody votes")
+        #expect(Configuration(payload: [0, 0, 0, 0, 0, 0, 0]) == nil, "a configuration needs a voter")
     }
 
-    /// No leader sends it; it must not end the process.
-    @Test func anEntryThatHoldsNoConfigurationIsPassedOver() {
+    /// A correct leader never sends this, but it must not crash the process.
+    @Test func aMalformedConfigurationEntryIsIgnored() {
         var member = Solo([1], term: 1, configuration: three)
         let entry = Entry(term: Term(1), index: LogIndex(2), kind: .configuration, payload: [1, 2, 3])
         member.receive(

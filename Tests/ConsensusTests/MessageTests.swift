@@ -3,7 +3,7 @@ import Testing
 
 @testable import Consensus
 
-/// Messages that no member can have sent are passed over without a trace.
+/// Messages that no correct member could send are ignored without side effects.
 @Suite struct MessageTests {
     private func append(previous: UInt64, term: UInt64, _ entries: [(UInt64, UInt64)]) -> Message.Body {
         let list = entries.map { Entry(term: Term($0.1), index: LogIndex($0.0), kind: .command, payload: []) }
@@ -36,9 +36,9 @@ import Testing
         #expect(member.raft.term == Term(1))
     }
 
-    /// Random messages of every kind, with numbers from a small range and now and then an absurd one. They break no
-    /// promise that could be seen from outside: those stop the process, on purpose, and are left out here.
-    @Test func randomMessagesNeverStopAFollower() {
+    /// Random messages of every kind, with small numbers and an occasional extreme one. Messages that reveal a safety violation
+    /// deliberately stop the process, so they are not generated.
+    @Test func randomMessagesNeverCrashAFollower() {
         var generator = RandomGenerator(seed: 3)
         for _ in 0..<300 {
             var member = Solo([1, 1, 2], term: 2, commit: 1)
@@ -61,7 +61,7 @@ import Testing
                 case 7: body = .readIndexRequest(id: first)
                 default: body = append(previous: first, term: second, [(first &+ 1, second), (second, first)])
                 }
-                // One sender, so that it may be the leader of any term.
+                // Use a single sender, so that no term has two leaders.
                 member.receive(body, from: 2, term: term)
                 if generator.chance(1, in: 3) { member.sync() }
             }

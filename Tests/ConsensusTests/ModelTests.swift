@@ -5,9 +5,9 @@ import Testing
 
 @testable import Consensus
 
-/// Random histories: nothing that Raft promises is ever broken, and whoever breaks it on purpose is found.
+/// Checks Raft's safety and liveness properties on random histories.
 ///
-/// `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter ModelTests` runs other seeds than the usual few.
+/// To run other seeds: `CORACLE_MODEL_SEEDS=first:last CORACLE_LONG_TESTS=1 swift test --filter ModelTests`.
 @Suite struct ModelTests {
     private var seeds: ClosedRange<UInt64> {
         let words = ProcessInfo.processInfo.environment["CORACLE_MODEL_SEEDS"]?.split(separator: ":") ?? []
@@ -16,22 +16,22 @@ import Testing
     }
 
     @Test(.long, arguments: [(3, false), (5, false), (3, true)])
-    func randomHistoriesKeepEveryPromise(members: Int, isStormy: Bool) {
+    func randomHistoriesViolateNoInvariant(members: Int, crashesLeaders: Bool) {
         for seed in seeds {
-            let violations = ModelRun(seed: seed, plan: .init(members: members, isStormy: isStormy)).run()
-            #expect(violations == [], "seed \(seed), \(members) members, stormy \(isStormy)")
+            let violations = ModelRun(seed: seed, plan: .init(members: members, crashesLeaders: crashesLeaders)).run()
+            #expect(violations == [], "seed \(seed), \(members) members, leader crashes \(crashesLeaders)")
             if !violations.isEmpty { return }
         }
     }
 
-    /// From one member to seven and back, at random moments.
-    @Test func membersComeAndGoAtRandomMoments() {
+    /// Grows and shrinks the group between one and seven members, at random moments.
+    @Test func randomMembershipChangesViolateNoInvariant() {
         var changed = 0
-        // Half of the other histories have changes, too.
+        // Half of the other histories also contain membership changes.
         let some = seeds.count > 120 ? seeds : 1...20
         for seed in some {
             let members = [1, 2, 3, 5][Int(seed % 4)]
-            let run = ModelRun(seed: seed, plan: .init(members: members, isStormy: seed % 5 == 0, changes: true))
+            let run = ModelRun(seed: seed, plan: .init(members: members, crashesLeaders: seed % 5 == 0, changes: true))
             let violations = run.run()
             #expect(violations == [], "seed \(seed)")
             if !violations.isEmpty { return }

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Consensus
 
-/// What leaves before, and what only after, a write is durable (docs/design.md, 4.1 and 4.2).
+/// Which messages may be sent before a write is durable, and which only after (docs/design.md, 4.1 and 4.2).
 @Suite struct PersistenceTests {
-    @Test func aVoteLeavesOnlyWhenItIsDurable() {
+    @Test func aVoteIsSentOnlyWhenItIsDurable() {
         var member = Solo()
         member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 2, term: 3)
         #expect(member.effects.messages.isEmpty)
@@ -14,7 +14,7 @@ import Testing
         #expect(member.bodies(to: 2) == [.voteResponse(granted: true)])
     }
 
-    @Test func anAcknowledgementLeavesOnlyWhenItsEntriesAreDurable() {
+    @Test func anAcknowledgementIsSentOnlyWhenItsEntriesAreDurable() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 1, entries: [1, 1])
         member.receiveAppend(from: 2, term: 1, previous: (2, 1), entries: [1])
@@ -25,7 +25,7 @@ import Testing
         #expect(member.bodies(to: 2) == [accepted(3)])
     }
 
-    @Test func anAcknowledgementWaitsForItsTermToo() {
+    @Test func anAcknowledgementAlsoWaitsUntilItsTermIsDurable() {
         // The entry is on disk already; the term in which it is acknowledged is not.
         var member = Solo([1], term: 1)
         member.receiveAppend(from: 2, term: 4, previous: (0, 0), entries: [1])
@@ -34,17 +34,17 @@ import Testing
         #expect(member.bodies(to: 2) == [accepted(1)])
     }
 
-    @Test func whatIsDurableIsAcknowledgedAtOnce() {
+    @Test func durableEntriesAreAcknowledgedAtOnce() {
         var member = Solo([1, 1], term: 1)
         member.receiveAppend(from: 2, term: 1, previous: (2, 1), entries: [1])
-        // Another write is on its way; this one does not depend on it.
+        // A write is in flight, but this acknowledgement doesn't depend on it.
         member.receiveAppend(from: 2, term: 1, previous: (0, 0), entries: [1, 1])
         #expect(member.bodies(to: 2) == [accepted(2)])
         member.sync()
         #expect(member.bodies(to: 2) == [accepted(3)])
     }
 
-    @Test func refusalsAndHeartbeatAnswersWaitForNothing() {
+    @Test func rejectionsAndHeartbeatResponsesDoNotWaitForTheDisk() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 5)), from: 2, term: 3)
         #expect(member.bodies(to: 2) == [.heartbeatResponse(readRound: 5)])
@@ -52,7 +52,7 @@ import Testing
         #expect(member.bodies(to: 2) == [rejected(9, hint: 0, term: 0)])
     }
 
-    @Test func promisesOfAnOlderTermAreDropped() {
+    @Test func pendingResponsesOfAnOlderTermAreDropped() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 1, entries: [1])
         member.receive(.voteRequest(voteRequest(last: 5, term: 1, isTransfer: true)), from: 3, term: 2)
@@ -62,7 +62,7 @@ import Testing
         #expect(member.bodies(to: 3) == [.voteResponse(granted: true)])
     }
 
-    @Test func aWriteHoldsWhatIsNewAndNothingTwice() {
+    @Test func aWriteContainsOnlyNewState() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 2, entries: [1, 2], commit: 1)
         let write = member.effects.persist
@@ -74,13 +74,13 @@ import Testing
         #expect(member.effects.persist?.sequence == 2)
         #expect(member.effects.persist?.hardState == nil)
         #expect(member.effects.persist?.entries.map(\.index) == [LogIndex(3)])
-        // A commit index alone is no reason to write.
+        // A new commit index alone causes no write.
         member.receive(.heartbeat(.init(commitIndex: LogIndex(3), readRound: 0)), from: 2, term: 2)
         #expect(member.effects.persist == nil)
     }
 
-    /// The story in `Raft+Persistence`: an entry that is written, replaced and written again.
-    @Test func aCompletionOfAReplacedEntryDoesNotCountForItsEqual() {
+    /// The race described in `Raft+Persistence`: an entry is written, replaced and written again.
+    @Test func theCompletionOfAReplacedWriteDoesNotCountForItsRewrite() {
         var member = Solo([1, 1, 1, 1], term: 2, commit: 4)
         member.receiveAppend(from: 2, term: 2, previous: (4, 1), entries: [2])
         member.receiveAppend(from: 3, term: 3, previous: (4, 1), entries: [3])
@@ -128,7 +128,7 @@ import Testing
         #expect(member.raft.durableIndex == LogIndex(4))
     }
 
-    @Test func aRestartKnowsWhatWasDurable() {
+    @Test func aRestartRecoversTheDurableState() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 3, entries: [1, 2], commit: 1)
         member.sync()

@@ -10,7 +10,7 @@ import Testing
         return log
     }
 
-    /// Appends, cuts, evictions and questions, against a plain array of terms.
+    /// Checks random appends, truncations, evictions and lookups against a plain array of terms.
     @Test func aLogAgreesWithAPlainArray() {
         for seed in 1...UInt64(40) {
             var generator = RandomGenerator(seed: seed)
@@ -58,7 +58,7 @@ import Testing
         #expect(log.cachedBytes == cached.reduce(0) { $0 + $1.payload.count + RaftLog.entryOverheadBytes })
     }
 
-    @Test func evictionKeepsWhatIsAboveTheLimit() {
+    @Test func evictionKeepsEntriesAboveTheLimit() {
         var log = makeLog([1, 1, 1, 1])
         log.evict(through: LogIndex(2), bytesMax: 0)
         #expect(log.firstCachedIndex == LogIndex(3))
@@ -68,7 +68,7 @@ import Testing
         #expect(log.firstCachedIndex == LogIndex(3))
     }
 
-    @Test func slicesAreSharedWhileTheyAreTheSame() {
+    @Test func identicalSlicesShareStorage() {
         var log = makeLog([1, 1, 1])
         let one = log.slice(from: LogIndex(2), bytesMax: .max)
         let other = log.slice(from: LogIndex(2), bytesMax: .max)
@@ -81,7 +81,7 @@ import Testing
     }
 
     @Test(arguments: [(4, 3, true), (5, 3, true), (3, 3, false), (1, 4, true), (9, 2, false)])
-    func upToDateIsByTermThenLength(index: UInt64, term: UInt64, expected: Bool) {
+    func upToDateComparesTermThenLength(index: UInt64, term: UInt64, expected: Bool) {
         #expect(makeLog([1, 2, 3, 3]).isUpToDate(index: LogIndex(index), term: Term(term)) == expected)
     }
 }

@@ -12,7 +12,7 @@ import Testing
         return member
     }
 
-    @Test func readIndexStep1WaitsForAnEntryOfTheOwnTerm() {
+    @Test func readIndexStep1WaitsForAnEntryOfTheCurrentTerm() {
         var member = Solo([1, 1], term: 1)
         member.becomeLeader()
         member.raft.requestRead(id: 1, now: member.now)
@@ -20,7 +20,7 @@ import Testing
         #expect(member.heartbeats(to: 2).isEmpty)
         member.sync()
         member.accept(3, from: 2)
-        // Now the round begins, at once.
+        // The heartbeat round now starts at once.
         #expect(member.effects.committed.count == 3)
         let round = member.heartbeats(to: 2).first?.readRound ?? 0
         #expect(round > 0)
@@ -29,13 +29,13 @@ import Testing
         #expect(member.effects.readable.map(\.index) == [LogIndex(3)])
     }
 
-    @Test func readIndexStep2And3AreAQuorumsWordForTheCommitIndexOfTheBeginning() {
+    @Test func readIndexStep2And3ConfirmTheInitialCommitIndexWithAQuorum() {
         var member = serving()
         member.raft.requestRead(id: 7, now: member.now)
         member.drain()
         #expect(member.effects.readable.isEmpty)
         let round = member.heartbeats(to: 2).first?.readRound ?? 0
-        // An entry that commits meanwhile does not matter to it.
+        // An entry that commits during the round doesn't change the read index.
         _ = member.propose("x")
         member.drain()
         member.sync()
@@ -45,7 +45,7 @@ import Testing
         #expect(member.effects.readable == [.init(id: 7, index: LogIndex(1), wall: member.now.wall)])
     }
 
-    @Test func anAnswerToAnEarlierMessageConfirmsNothing() {
+    @Test func aResponseToAnEarlierMessageConfirmsNothing() {
         var member = serving()
         member.raft.requestRead(id: 7, now: member.now)
         member.drain()
@@ -55,7 +55,7 @@ import Testing
         #expect(member.effects.readable.isEmpty)
     }
 
-    @Test func roundsAreSharedOneFliesOneGathers() {
+    @Test func readsAreBatchedWhileARoundIsInFlight() {
         var member = serving()
         for id in 1...3 as ClosedRange<UInt64> { member.raft.requestRead(id: id, now: member.now) }
         member.drain()
@@ -70,14 +70,14 @@ import Testing
         #expect(member.effects.readable.map(\.id) == [1, 2, 3])
         let second = member.heartbeats(to: 2).first?.readRound ?? 0
         #expect(second == first + 1)
-        // The old round's other answer, late, is not the new round's.
+        // A late response to the old round doesn't confirm the new one.
         member.receive(.heartbeatResponse(readRound: first), from: 3, term: 1)
         #expect(member.effects.readable.isEmpty)
         member.receive(.heartbeatResponse(readRound: second), from: 2, term: 1)
         #expect(member.effects.readable.map(\.id) == [4, 5, 6])
     }
 
-    @Test func roundNumbersAreNotUsedAgainInALaterLeadership() {
+    @Test func roundNumbersAreNotReusedInALaterTerm() {
         let cluster = TestCluster(1)
         cluster.elect(1)
         cluster.read(cluster[1], id: 1)
@@ -91,7 +91,7 @@ import Testing
         #expect(cluster[1].readable.map(\.id) == [1, 2])
     }
 
-    @Test func thriftyRoundsAskTheOthersWhenTheAnswerIsLate() {
+    @Test func thriftyRoundsAskTheOtherVotersAfterATimeout() {
         var member = serving()
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
@@ -105,7 +105,7 @@ import Testing
         #expect(member.effects.readable.map(\.id) == [1])
     }
 
-    @Test func withoutThriftARoundAsksEveryVoter() {
+    @Test func nonThriftyRoundsAskEveryVoter() {
         var member = serving { $0.thrifty = false }
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
@@ -113,7 +113,7 @@ import Testing
         #expect(member.heartbeats(to: 3).count == 1)
     }
 
-    @Test func fiveVotersAskTwo() {
+    @Test func withFiveVotersARoundAsksTwoFollowers() {
         var member = serving(voters: 5)
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
@@ -124,7 +124,7 @@ import Testing
         #expect(member.effects.readable.map(\.id) == [1])
     }
 
-    @Test func aRoundRidesOnAnAppendThatLeavesAnyway() {
+    @Test func aRoundIsPiggybackedOnAnAppend() {
         var member = serving()
         _ = member.propose("x")
         member.raft.requestRead(id: 1, now: member.now)
@@ -133,13 +133,13 @@ import Testing
         #expect(member.appends(to: 2).map(\.readRound) == [1])
     }
 
-    @Test func aFollowersWordForARoundDoesNotWaitForItsDisk() {
+    @Test func aFollowerConfirmsARoundWithoutWaitingForItsDisk() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 1, entries: [1], round: 9)
         #expect(member.bodies(to: 2) == [.heartbeatResponse(readRound: 9)])
         member.sync()
         #expect(member.bodies(to: 2) == [accepted(1)])
-        // With nothing to wait for there is one answer.
+        // With no write pending, a single response carries both.
         member.receiveAppend(from: 2, term: 1, previous: (1, 1), round: 10)
         #expect(member.bodies(to: 2) == [accepted(1, round: 10)])
     }
@@ -156,7 +156,7 @@ import Testing
 
     // MARK: Followers
 
-    @Test func followersAskTheirLeader() {
+    @Test func followersRequestAReadIndexFromTheLeader() {
         var member = Solo(term: 1)
         member.raft.requestRead(id: 3, now: member.now)
         member.drain()
@@ -168,7 +168,7 @@ import Testing
         let wall = WallTime(microseconds: 77)
         member.receive(.readIndexResponse(id: 4, index: LogIndex(8), wall: wall), from: 2, term: 1)
         #expect(member.effects.readable == [.init(id: 4, index: LogIndex(8), wall: wall)])
-        // Once.
+        // A duplicate response is ignored.
         member.receive(.readIndexResponse(id: 4, index: LogIndex(8), wall: wall), from: 2, term: 1)
         #expect(member.effects.readable.isEmpty)
     }
@@ -194,7 +194,7 @@ import Testing
         #expect(member.effects.failedReads == [4])
     }
 
-    @Test func forwardedReadsFailWhenTheChannelIsLost() {
+    @Test func forwardedReadsFailWhenTheLinkIsLost() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.raft.requestRead(id: 4, now: member.now)
@@ -204,7 +204,7 @@ import Testing
         #expect(member.effects.failedReads == [4, 5])
     }
 
-    @Test func aLeaderAnswersFollowersAndTellsThemTheCommitIndex() {
+    @Test func aLeaderAnswersFollowersAndSendsThemTheCommitIndex() {
         var member = serving()
         _ = member.propose("x")
         member.drain()
@@ -221,7 +221,7 @@ import Testing
             ])
     }
 
-    @Test func aLeadersOwnReadsFailWithItsLeadership() {
+    @Test func aLeadersOwnReadsFailWhenItStepsDown() {
         var member = serving()
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
@@ -232,7 +232,7 @@ import Testing
         #expect(member.effects.readable.isEmpty)
     }
 
-    @Test func aLostChannelsRequestsAreForgottenAndItsConfirmationAskedAnew() {
+    @Test func aLostLinkDropsThePeersReadsAndTheRoundAsksAnotherVoter() {
         var member = serving()
         member.raft.requestRead(id: 1, now: member.now)
         member.drain()
@@ -245,7 +245,7 @@ import Testing
         #expect(!member.bodies(to: 2).contains { if case .readIndexResponse = $0 { true } else { false } })
     }
 
-    @Test func openReadsHaveALimit() {
+    @Test func pendingReadsHaveALimit() {
         var member = Solo(term: 1, options: { $0.readsMax = 2 })
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         for id in 1...3 as ClosedRange<UInt64> { member.raft.requestRead(id: id, now: member.now) }

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Consensus
 
-/// The leader's side: windows, probes, what is lost, what is no longer in memory, limits.
+/// The leader's side of replication: windows, probes, lost appends, entries evicted from the cache, and limits.
 @Suite struct ReplicationTests {
-    @Test func oneFrameFliesAndTheNextGathersAllThatIsNew() {
+    @Test func entriesAreBatchedWhileAnAppendIsInFlight() {
         var member = Solo()
         member.becomeServingLeader()
         for text in ["a", "b", "c"] {
@@ -17,7 +17,7 @@ import Testing
         #expect(member.appends(to: 2).map { $0.entries.map(\.index) } == [[LogIndex(3), LogIndex(4)]])
     }
 
-    @Test func aWiderWindowTakesMoreFrames() {
+    @Test func aWiderWindowAllowsMoreAppendsInFlight() {
         var member = Solo(options: { $0.inFlightMax = 3 })
         member.becomeServingLeader()
         var frames = 0
@@ -29,7 +29,7 @@ import Testing
         #expect(frames == 3)
     }
 
-    @Test func appendsAreCutAtTheirLimitAndHoldOneEntryAtTheLeast() {
+    @Test func appendsRespectTheSizeLimitButHoldAtLeastOneEntry() {
         var member = Solo(options: {
             $0.inFlightMax = 9
             $0.appendBytesMax = 10
@@ -40,7 +40,7 @@ import Testing
         #expect(member.appends(to: 2).map(\.entries.count) == [2, 1, 1, 1])
     }
 
-    @Test func aProbeGoesAloneUntilItIsAnswered() {
+    @Test func onlyOneProbeIsInFlight() {
         var member = Solo()
         member.becomeLeader()
         _ = member.propose("a")
@@ -50,7 +50,7 @@ import Testing
         #expect(member.appends(to: 2).map(\.previousIndex) == [LogIndex(1)])
     }
 
-    @Test func aResetChannelIsProbedAnewFromWhatIsKnownToMatch() {
+    @Test func aReconnectedPeerIsProbedFromItsMatchIndex() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -66,7 +66,7 @@ import Testing
         #expect(member.appends(to: 2).map(\.entries.count) == [1])
     }
 
-    @Test func aLostAppendIsFoundByTimeAndProbedWithoutItsEntries() {
+    @Test func aLostAppendTimesOutAndIsFollowedByAnEmptyProbe() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -95,7 +95,7 @@ import Testing
         #expect(probing.raft.peers.first?.nextIndex == LogIndex(5))
     }
 
-    @Test func theCommitIndexRidesOnTheNextAppend() {
+    @Test func theCommitIndexIsPiggybackedOnTheNextAppend() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -108,7 +108,7 @@ import Testing
         #expect(member.appends(to: 2).map(\.commitIndex) == [LogIndex(2)])
     }
 
-    @Test func announceCommitTellsAtOnceWhatIsCommitted() {
+    @Test func announceCommitSendsTheCommitIndexAtOnce() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -118,13 +118,13 @@ import Testing
         member.raft.announceCommit(to: NodeID(2))
         member.drain()
         #expect(member.bodies(to: 2) == [.heartbeat(.init(commitIndex: LogIndex(2), readRound: 0))])
-        // Once is enough.
+        // The same commit index is not announced twice.
         member.raft.announceCommit(to: NodeID(2))
         member.drain()
         #expect(member.effects.messages.isEmpty)
     }
 
-    @Test func announceCommitRidesOnAnAppendOfTheSameTurn() {
+    @Test func announceCommitIsPiggybackedOnAnAppendOfTheSameTurn() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -138,21 +138,21 @@ import Testing
         #expect(member.appends(to: 2).map(\.commitIndex) == [LogIndex(2)])
     }
 
-    @Test func announceCommitFollowsEntriesThatAreOnTheirWay() {
+    @Test func announceCommitFollowsEntriesInFlight() {
         var member = Solo(options: { $0.thrifty = false })
         member.becomeServingLeader()
         _ = member.propose("a")
         member.drain()
         member.sync()
         member.accept(2, from: 2)
-        // 3 has been sent the entry and has not answered: an empty append after it carries the commit index.
+        // Member 3 was sent the entry but hasn't responded, so an empty append after it carries the commit index.
         member.raft.announceCommit(to: NodeID(3))
         member.drain()
         #expect(member.appends(to: 3).map(\.previousIndex) == [LogIndex(2)])
         #expect(member.appends(to: 3).map(\.commitIndex) == [LogIndex(2)])
     }
 
-    @Test func proposalsHaveALimitAndOneAlwaysFits() {
+    @Test func uncommittedBytesAreLimitedButOneProposalAlwaysFits() {
         var member = Solo(options: { $0.uncommittedBytesMax = 10 })
         member.becomeServingLeader()
         #expect(member.propose("123456789012345") == .appended(index: LogIndex(2), term: Term(1)))
@@ -164,7 +164,7 @@ import Testing
         #expect(member.propose("1234567890") == .overloaded)
     }
 
-    @Test func followersNameTheLeaderTheyKnow() {
+    @Test func followersRejectProposalsWithALeaderHint() {
         var member = Solo(term: 1)
         #expect(member.propose("x") == .notLeader(hint: nil))
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 3, term: 1)
@@ -199,7 +199,7 @@ import Testing
 
     // MARK: Entries from disk
 
-    @Test func whatIsNoLongerInMemoryIsReadFromDisk() {
+    @Test func evictedEntriesAreReadFromDisk() {
         let cluster = TestCluster(
             3,
             options: {
@@ -225,7 +225,7 @@ import Testing
         #expect(cluster.violations == [])
     }
 
-    @Test func whatAPeerLacksStaysInMemoryAndWhatAllHaveGoes() {
+    @Test func entriesStayCachedUntilAllPeersHaveThem() {
         var member = Solo(options: { $0.spareCacheBytesMax = 0 })
         member.becomeServingLeader()
         _ = member.propose("x")
@@ -238,21 +238,21 @@ import Testing
         #expect(member.raft.firstCachedIndex == LogIndex(3))
     }
 
-    @Test func whatIsNotYetOnTheOwnDiskStaysInMemory() {
+    @Test func entriesStayCachedUntilLocallyDurable() {
         var member = Solo(options: { $0.cacheBytesMax = 0 })
         member.becomeServingLeader()
         _ = member.propose("x")
         member.drain()
         member.accept(2, from: 2)
         member.accept(2, from: 3)
-        // Committed by the others' disks and applied, but a peer that needs it could not be given it from this one.
+        // The entry is committed by the followers and applied, but the leader couldn't yet read it from its own disk.
         #expect(member.raft.appliedIndex == LogIndex(2))
         #expect(member.raft.firstCachedIndex == LogIndex(2))
         member.sync()
         #expect(member.raft.firstCachedIndex == LogIndex(3))
     }
 
-    @Test func aLoadThatFailsIsAskedForAgain() {
+    @Test func aFailedLoadIsRetried() {
         var leader = Solo([1, 1, 1, 1, 1, 1], term: 1, commit: 6, options: { $0.cacheBytesMax = 100 })
         leader.becomeLeader()
         leader.sync()
@@ -274,7 +274,7 @@ import Testing
         #expect(leader.raft.progress.first { $0.peer == NodeID(3) }?.isLoading == true)
     }
 
-    @Test func aPeerBeforeTheLogsBeginningNeedsAStateFile() {
+    @Test func aPeerThatNeedsCompactedEntriesGetsAStateFile() {
         var recovered = RecoveredState()
         recovered.hardState = HardState(term: Term(3))
         recovered.baseIndex = LogIndex(10)

@@ -5,7 +5,7 @@ import Testing
 
 /// Elections where a write takes longer than the election timeout of 250 to 500 ms.
 @Suite struct SlowDiskTests {
-    /// The milliseconds that each member's writes take.
+    /// Each case lists the write latency of every member, in milliseconds.
     @Test(arguments: [[700, 700, 700], [0, 900, 900], [3_000, 3_000, 3_000], [0, 0, 800, 1_500, 2_000]] as [[UInt64]])
     func aLeaderIsElectedInAFewTerms(writeTimes: [UInt64]) {
         for seed in 1...5 as ClosedRange<UInt64> {
@@ -26,8 +26,8 @@ import Testing
         }
     }
 
-    /// A candidate of term 1 whose timeout has passed.
-    private func outwaited(voters: UInt32 = 3) -> Solo {
+    /// A candidate of term 1 whose election has timed out.
+    private func timedOutCandidate(voters: UInt32 = 3) -> Solo {
         var member = Solo(voters: voters)
         member.pass(.milliseconds(600))
         for peer in 2...voters { member.receive(.preVoteResponse(granted: true), from: peer, term: 1) }
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func lateVotesCountOnceEachAndPreVotesDoNot() {
-        var member = outwaited(voters: 5)
+        var member = timedOutCandidate(voters: 5)
         member.receive(.preVoteResponse(granted: true), from: 4, term: 2)
         for _ in 0..<2 { member.receive(.voteResponse(granted: true), from: 2, term: 1) }
         #expect(member.raft.role == .preCandidate)
@@ -46,8 +46,8 @@ import Testing
         #expect(member.raft.role == .leader && member.raft.term == Term(1))
     }
 
-    @Test func aLateVoteDoesNotBringBackALeaderThatSteppedDown() {
-        var member = outwaited()
+    @Test func aLateVoteDoesNotReelectALeaderThatSteppedDown() {
+        var member = timedOutCandidate()
         member.receive(.voteResponse(granted: true), from: 2, term: 1)
         member.sync()
         for _ in 0..<2 { member.pass(.milliseconds(600)) }
@@ -55,7 +55,7 @@ import Testing
         #expect(member.raft.role == .preCandidate)
     }
 
-    @Test func whoIsWritingAVoteHelpsNobodyToAnotherTerm() {
+    @Test func preVoteIsRefusedWhileAVoteIsBeingPersisted() {
         var member = Solo()
         member.receive(.voteRequest(voteRequest(last: 0, term: 0)), from: 2, term: 1)
         member.pass(.milliseconds(600))

@@ -5,7 +5,7 @@ import Testing
 
 /// Leadership transfer (thesis, section 3.10).
 @Suite struct TransferTests {
-    @Test func transferStopsProposalsAndTellsAPreparedTargetAtOnce() {
+    @Test func transferStopsProposalsAndSendsTimeoutNowToACaughtUpTarget() {
         var member = Solo()
         member.becomeServingLeader()
         #expect(member.raft.transferLeadership(to: NodeID(3), now: member.now) == .started(NodeID(3)))
@@ -22,14 +22,14 @@ import Testing
         _ = member.propose("x")
         #expect(member.raft.transferLeadership(to: NodeID(3), now: member.now) == .started(NodeID(3)))
         member.drain()
-        // 3 is the one whose entries are gathered; not now.
+        // Entries for member 3 are normally delayed, but not during a transfer.
         #expect(member.appends(to: 3).map(\.entries.count) == [1])
         #expect(!member.bodies(to: 3).contains(.timeoutNow))
         member.accept(2, from: 3)
         #expect(member.bodies(to: 3) == [.timeoutNow])
     }
 
-    @Test func transferChoosesThePeerThatLacksTheLeast() {
+    @Test func transferChoosesTheMostUpToDatePeer() {
         var member = Solo(voters: 5)
         member.becomeServingLeader()
         _ = member.propose("x")
@@ -38,7 +38,7 @@ import Testing
         #expect(member.raft.transferLeadership(to: nil, now: member.now) == .started(NodeID(4)))
     }
 
-    @Test func transferNeedsAVoterThatIsThere() {
+    @Test func transferNeedsAConnectedVoter() {
         var member = Solo()
         #expect(member.raft.transferLeadership(to: nil, now: member.now) == .notLeader(hint: nil))
         member.becomeServingLeader()
@@ -49,7 +49,7 @@ import Testing
         #expect(member.raft.transferLeadership(to: nil, now: member.now) == .started(NodeID(3)))
     }
 
-    @Test func transferIsGivenUpAfterAnElectionTimeout() {
+    @Test func transferIsAbortedAfterAnElectionTimeout() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.raft.transferLeadership(to: NodeID(3), now: member.now)
@@ -63,7 +63,7 @@ import Testing
         #expect(member.propose("x") == .appended(index: LogIndex(2), term: Term(1)))
     }
 
-    @Test func transferIsGivenUpWhenTheTargetsChannelIsLost() {
+    @Test func transferIsAbortedWhenTheLinkToTheTargetIsLost() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.raft.transferLeadership(to: NodeID(3), now: member.now)
@@ -71,7 +71,7 @@ import Testing
         #expect(member.propose("x") == .appended(index: LogIndex(2), term: Term(1)))
     }
 
-    @Test func timeoutNowCampaignsWithoutPreVoteAndSaysWhy() {
+    @Test func timeoutNowSkipsPreVoteAndSetsTheTransferFlag() {
         var member = Solo([1], term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.receive(.timeoutNow, from: 2, term: 1)
@@ -81,7 +81,7 @@ import Testing
         #expect(member.bodies(to: 3) == [.voteRequest(voteRequest(last: 1, term: 1, isTransfer: true))])
     }
 
-    @Test func membersVoteInATransferAlthoughTheyHearTheLeader() {
+    @Test func membersVoteInATransferDespiteAnActiveLeader() {
         var member = Solo(term: 1)
         member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
         member.receive(.voteRequest(voteRequest(last: 0, term: 0, isTransfer: true)), from: 3, term: 2)
@@ -89,14 +89,14 @@ import Testing
         #expect(member.bodies(to: 3) == [.voteResponse(granted: true)])
     }
 
-    @Test func aLateTimeoutNowOfAnOlderTermIsPassedOver() {
+    @Test func timeoutNowFromAnOlderTermIsIgnored() {
         var member = Solo(term: 5)
         member.receive(.timeoutNow, from: 2, term: 4)
         #expect(member.raft.role == .follower)
         #expect(member.raft.term == Term(5))
     }
 
-    @Test func leadershipMovesWithoutTimePassing() {
+    @Test func transferCompletesWithoutWaitingForATimer() {
         let cluster = TestCluster(3)
         cluster.elect(1)
         for number in 0..<10 { _ = cluster.propose(cluster[1], "x\(number)") }

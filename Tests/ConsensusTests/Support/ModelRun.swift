@@ -2,40 +2,40 @@ import Base
 
 @testable import Consensus
 
-/// A random walk of a cluster over a network that loses, repeats and reorders, with slow disks, crashes, partitions and
-/// resets; then everything heals and must come to agree. All of it follows from the seed.
+/// Runs a cluster under random faults: lost, duplicated and reordered messages, slow disks, crashes, partitions and link resets.
+/// Then all faults stop and the members must converge. The seed determines the whole run.
 final class ModelRun {
     struct Plan {
         var members = 3
         var steps = 1200
         /// A mutant is active: only the checks across members run, and the cluster need not recover.
         var hasMutant = false
-        /// One entry a frame, and one leader after the other falls: where older terms stay uncommitted for long.
-        var isStormy = false
-        /// Members come and go; nil for half of the runs.
+        /// Sends one entry per append and crashes leaders often, so that entries of older terms stay uncommitted for a long time.
+        var crashesLeaders = false
+        /// Whether membership changes. If nil, it does in half of the runs.
         var changes: Bool?
     }
 
     let cluster: TestCluster
     private let plan: Plan
     private var generator: RandomGenerator
-    /// Pairs whose messages are lost, from first to second.
+    /// One-way partitions: messages from the first node to the second are lost.
     private var blocked: [(NodeID, NodeID)] = []
-    /// For each open read: what was committed when it began.
+    /// For each pending read, the commit index when it began.
     private var openReads: [(id: UInt64, owner: NodeID, floor: LogIndex)] = []
     private var nextRead: UInt64 = 1
     private var nextValue = 0
-    /// How often each kind of step is taken in this run, drawn from the seed: so each run has a character.
+    /// The relative frequency of each kind of step. It is drawn from the seed, so that runs differ in their mix of faults.
     private var weights: [UInt64] = []
     private var answered = 0
-    /// Logs that began anew behind a state file.
+    /// How many logs were reset by installing a state file.
     private(set) var restarts = 0
-    /// Time runs fast against messages and disks: one election follows the other.
-    private var isHasty = false
-    private var struckLeaderships = 0
-    private var struckCommit = LogIndex.zero
+    /// Time advances quickly relative to messages and disks, which causes frequent elections.
+    private var hasFastClock = false
+    private var lastLeaderships = 0
+    private var lastCommit = LogIndex.zero
     private let changes: Bool
-    /// Changes of the group that were begun.
+    /// The number of membership changes that were started.
     private(set) var changed = 0
 
     init(seed: UInt64, plan: Plan) {
@@ -44,7 +44,7 @@ final class ModelRun {
         let ids = (1...plan.members).map { NodeID(UInt32($0)) }
         var configuration = Configuration(voters: ids)
         if !plan.hasMutant, plan.changes != true, generator.chance(1, in: 6) {
-            // Half-way between two sets of voters, with a learner.
+            // A joint configuration with a learner.
             configuration = Configuration(
                 voters: Array(ids.prefix(plan.members - 1)), outgoing: Array(ids.dropFirst().prefix(plan.members - 1)),
                 learners: [NodeID(UInt32(plan.members + 1))])
@@ -52,7 +52,7 @@ final class ModelRun {
         changes = plan.changes ?? (!plan.hasMutant && !configuration.isJoint && generator.chance(1, in: 2))
         let thrifty = generator.chance(1, in: 2)
         let window = Int(generator.next(below: 3)) + 1
-        let frame = plan.isStormy ? 1 : [1, 6, 1 << 20][generator.index(below: 3)]
+        let frame = plan.crashesLeaders ? 1 : [1, 6, 1 << 20][generator.index(below: 3)]
         let cache = generator.chance(1, in: 2) ? 300 : 64 << 20
         cluster = TestCluster(configuration, seed: generator.next()) { options in
             options.thrifty = thrifty
@@ -78,16 +78,16 @@ final class ModelRun {
         if plan.hasMutant || generator.chance(1, in: 3) { weights[Kind.compact.rawValue] = 0 }
         if !changes { weights[Kind.change.rawValue] = 0 }
         if generator.chance(1, in: 3) { weights[Kind.lose.rawValue] = 0 }
-        isHasty = plan.isStormy || generator.chance(1, in: 2)
-        if isHasty { weights[Kind.crash.rawValue] += 4 }
-        if plan.isStormy {
+        hasFastClock = plan.crashesLeaders || generator.chance(1, in: 2)
+        if hasFastClock { weights[Kind.crash.rawValue] += 4 }
+        if plan.crashesLeaders {
             weights[Kind.crash.rawValue] += 8
             weights[Kind.restart.rawValue] += 8
             weights[Kind.sync.rawValue] += 60
         }
     }
 
-    /// What went wrong, in words; empty when nothing did.
+    /// Runs the history and returns a description of each violation.
     func run() -> [String] {
         for _ in 0..<plan.steps {
             takeStep()
@@ -98,7 +98,7 @@ final class ModelRun {
         return cluster.violations
     }
 
-    /// The whole state in one number: the same seed must give the same.
+    /// A hash of the final state. The same seed must give the same hash.
     var trace: UInt64 {
         var result: UInt64 = 0
         for member in cluster.members {
@@ -141,22 +141,22 @@ final class ModelRun {
         case .change: change(cluster.leader ?? member)
         }
         collectReads()
-        if plan.isStormy { strike() }
+        if plan.crashesLeaders { crashLeaderAtWorstMoment() }
     }
 
-    /// Storms strike leaders at their weakest: when their first entry is on their own disk alone, and when something was
-    /// committed that nobody else knows of (paper, Figure 8).
-    private func strike() {
+    /// Crashes leaders at the worst moments: when their first entry is only on their own disk, and when only they know that an
+    /// entry is committed (Raft paper, Figure 8).
+    private func crashLeaderAtWorstMoment() {
         let leaderships = cluster.members.reduce(0) { $0 + $1.becameLeader }
         let committed = cluster.invariants.lastIndex
         defer {
-            struckLeaderships = leaderships
-            struckCommit = committed
+            lastLeaderships = leaderships
+            lastCommit = committed
         }
-        guard let leader = cluster.leader, leaderships > struckLeaderships || committed > struckCommit,
+        guard let leader = cluster.leader, leaderships > lastLeaderships || committed > lastCommit,
             generator.chance(1, in: 2)
         else { return }
-        if leaderships > struckLeaderships {
+        if leaderships > lastLeaderships {
             for number in 0..<generator.next(below: 3) { _ = cluster.propose(leader, "s\(number)") }
         }
         cluster.network.removeAll { $0.from == leader.options.id }
@@ -182,7 +182,8 @@ final class ModelRun {
     }
 
     private func passTime() {
-        cluster.advance(Nanoseconds(generator.next(below: generator.chance(1, in: isHasty ? 2 : 8) ? 150_000_000 : 3_000_000)))
+        cluster.advance(
+            Nanoseconds(generator.next(below: generator.chance(1, in: hasFastClock ? 2 : 8) ? 150_000_000 : 3_000_000)))
         for member in cluster.members where generator.chance(7, in: 8) {
             if let raft = member.raft, raft.nextDeadline <= cluster.now.instant { cluster.tick(member) }
         }
@@ -229,7 +230,7 @@ final class ModelRun {
         cluster.step(cluster.leader ?? member) { $0.transferLeadership(to: nil, now: now) }
     }
 
-    /// A member comes or goes, between one and seven of them.
+    /// Adds or removes a member, keeping between one and seven.
     @discardableResult
     private func change(_ member: TestMember) -> Raft.ChangeOutcome? {
         guard let configuration = member.raft?.configuration else { return nil }
@@ -247,7 +248,7 @@ final class ModelRun {
 
     // MARK: Reads
 
-    /// A linearizable read sees everything that anybody saw committed before it began.
+    /// A linearizable read sees every entry that was committed before it began.
     private func read(_ member: TestMember) {
         guard member.raft != nil else { return }
         openReads.append((nextRead, member.options.id, cluster.invariants.lastIndex))
@@ -280,7 +281,7 @@ final class ModelRun {
 
     // MARK: Liveness
 
-    /// All members run, nothing is lost any more: a leader comes, and all agree on all that was committed.
+    /// Restarts all members and stops all faults. A leader must be elected, and all members must apply every committed entry.
     private func heal() {
         blocked.removeAll()
         cluster.network.removeAll()
@@ -295,7 +296,7 @@ final class ModelRun {
         let committed = cluster.invariants.lastIndex
         for number in 0..<3 {
             guard case .appended = cluster.propose(leader, "last\(number)") else {
-                return cluster.report("the leader does not take proposals after everything healed")
+                return cluster.report("the leader does not accept proposals after everything healed")
             }
         }
         cluster.read(leader, id: nextRead)
@@ -310,12 +311,12 @@ final class ModelRun {
         cluster.checkLogMatching()
     }
 
-    /// A group whose members are all well does what it is asked for: each change is committed, and who learns gets a vote.
+    /// In a healthy group, every membership change commits and every learner is promoted.
     private func changeWhenHealed() {
         for round in 0...4 {
             cluster.run(.milliseconds(5000)) { isLed && hasOnlyVoters }
             guard let leader = cluster.leader, isLed, hasOnlyVoters else {
-                return cluster.report("who learns gets no vote after everything healed")
+                return cluster.report("a learner is not promoted after everything healed")
             }
             if round == 4 { return }
             switch change(leader) {
@@ -330,12 +331,12 @@ final class ModelRun {
         current.allSatisfy { $0.raft.map { $0.configuration.learners.isEmpty && !$0.isChanging } ?? false }
     }
 
-    /// The members of the group as it is now.
+    /// The members of the current configuration.
     private var current: [TestMember] {
         cluster.members.filter { cluster.leader?.raft?.configuration.members.contains($0.options.id) ?? true }
     }
 
-    /// One leader that all follow, and no campaign under way.
+    /// Whether all members follow one leader, with no election in progress.
     private var isLed: Bool {
         guard let leader = cluster.leader?.raft, leader.canServe else { return false }
         return current.allSatisfy { $0.raft?.leader == leader.options.id && $0.raft?.term == leader.term }

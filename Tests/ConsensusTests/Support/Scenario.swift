@@ -2,26 +2,26 @@ import Base
 
 @testable import Consensus
 
-/// Plays scenario files of consensus. After each command every invariant is checked.
+/// Runs Raft scenario files, and checks every invariant after each command.
 ///
 /// Commands:
 ///
 ///     cluster COUNT [thrifty=off] [frame=BYTES] [window=FRAMES] [outgoing=ID,…] [voters=ID,…] [learners=ID,…]
-///     disk ID TERM [TERMS…]            start over with this log on disk, in this term
-///     wait MILLISECONDS                time passes; nothing fires
-///     tick ID…                         timers that are due fire
-///     campaign ID                      its election timer fires now
-///     deliver [A->B] [COUNT]           in order; without a pair until nothing is in flight. `A->` and `->B` stand for many
+///     disk ID TERM [TERMS…]            restart with this log on disk, in this term
+///     wait MILLISECONDS                advance time without firing timers
+///     tick ID…                         fire the timers that are due
+///     campaign ID                      fire its election timer now
+///     deliver [A->B] [COUNT]           in order; without a pair until nothing is in flight. `A->` and `->B` are wildcards
 ///     drop [A->B]
-///     persist ID… | all                writes on their way become durable
-///     sync ID                          the oldest of them does
-///     settle                           deliver and persist until all is quiet
+///     persist ID… | all                make all pending writes durable
+///     sync ID                          make the oldest pending write durable
+///     settle                           deliver and persist until nothing is in flight
 ///     propose ID TEXT   read ID NUMBER   transfer ID TARGET   announce ID PEER
-///     add ID ADDRESS   remove ID MEMBER  a change of the group, asked of ID
-///     crash ID [KEPT]   start ID       of the writes on their way KEPT had reached the disk
-///     disconnect A B   connect A B     both ends are told; what is in flight between them is lost
-///     compact ID [KEPT]                it writes a state file of all that it applied, and keeps KEPT entries before that
-///     install ID                       it fetches the state file that its leader has for it
+///     add ID ADDRESS   remove ID MEMBER  request a membership change at ID
+///     crash ID [KEPT]   start ID       the first KEPT pending writes survive the crash
+///     disconnect A B   connect A B     notify both ends; messages in flight between them are lost
+///     compact ID [KEPT]                write a state file at the applied index, and keep KEPT entries before it
+///     install ID                       install the state file that the leader has offered
 ///     status   logs   network
 final class Scenario {
     private var cluster = TestCluster(1)
@@ -29,7 +29,7 @@ final class Scenario {
     private var known: [NodeID: String] = [:]
     private(set) var violations: [String] = []
 
-    /// Carries a command out; what it did, line by line.
+    /// Executes a command and returns its output lines.
     func carryOut(_ words: [String]) -> [String] {
         output = []
         execute(words)
@@ -178,7 +178,7 @@ final class Scenario {
         }
     }
 
-    /// Says only what comes of it: the new standings and commits.
+    /// Prints only the results: role changes and commits.
     private func settle() {
         let begin = output.count
         cluster.settle()

@@ -2,12 +2,12 @@ import Base
 
 @testable import Consensus
 
-/// One member alone, with messages given by hand: for tests that say what exactly a call does.
+/// A single member that receives its messages from the test. Used to check the exact effects of a call.
 struct Solo {
     var raft: Raft
     var disk: TestDisk
     var now: Now
-    /// What the last drain gave.
+    /// The effects of the last drain.
     var effects = RaftEffects()
 
     /// Member 1 of `voters`, with a log of these terms on disk.
@@ -35,7 +35,7 @@ struct Solo {
         check(RaftInvariants.violation(of: raft) == nil, RaftInvariants.violation(of: raft) ?? "")
     }
 
-    /// A message comes; the turn ends.
+    /// Delivers a message and ends the turn.
     mutating func receive(_ body: Message.Body, from peer: UInt32, term: UInt64) {
         raft.receive(
             Message(from: NodeID(peer), to: NodeID(1), term: Term(term), body: body), now: now, random: 1 << 63)
@@ -59,14 +59,14 @@ struct Solo {
             from: leader, term: term)
     }
 
-    /// The oldest write becomes durable; the turn ends. What this released is in `effects`.
+    /// Makes the oldest write durable and ends the turn. The messages that this released are in `effects`.
     mutating func sync() {
         guard let sequence = disk.sync() else { return }
         raft.persisted(sequence, now: now)
         drain()
     }
 
-    /// Time passes, the timers that are due fire, the turn ends.
+    /// Advances time, fires due timers and ends the turn.
     mutating func pass(_ duration: Nanoseconds) {
         now.instant = now.instant + duration
         raft.tick(now: now, random: 1 << 63)
@@ -75,8 +75,8 @@ struct Solo {
 
     mutating func propose(_ text: String) -> ProposeOutcome { raft.propose(Array(text.utf8), now: now) }
 
-    /// Member 1 becomes leader of the next term, by its own timer and the answers of all others. What its first turn as
-    /// leader sent is in `effects`; nothing after the election is durable or acknowledged yet.
+    /// Elects member 1 as leader of the next term. `effects` holds its first turn as leader; nothing after the election is
+    /// durable or acknowledged yet.
     mutating func becomeLeader() {
         pass(.milliseconds(600))
         check(raft.role == .preCandidate, "the timer fired")
@@ -91,11 +91,11 @@ struct Solo {
         check(raft.role == .leader, "all voted for it")
     }
 
-    /// As `becomeLeader`, and its first entry is durable and acknowledged by everybody.
+    /// Like `becomeLeader`, but the leader's first entry is also durable and acknowledged by all peers.
     mutating func becomeServingLeader() {
         becomeLeader()
         sync()
-        // Learners get it when it is committed.
+        // Learners get the entry only after it is committed.
         let learners = raft.configuration.learners
         for peer in raft.configuration.members.filter({ !learners.contains($0) }) + learners where peer != NodeID(1) {
             accept(raft.lastIndex.rawValue, from: peer.rawValue)
@@ -109,7 +109,7 @@ struct Solo {
             term: raft.term.rawValue)
     }
 
-    // MARK: What the last drain sent
+    // MARK: Messages of the last drain
 
     func sent(to peer: UInt32) -> [Message] { effects.messages.filter { $0.to == NodeID(peer) } }
     func bodies(to peer: UInt32) -> [Message.Body] { sent(to: peer).map(\.body) }

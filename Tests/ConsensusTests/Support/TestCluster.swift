@@ -2,7 +2,7 @@ import Base
 
 @testable import Consensus
 
-/// One member with its disk, and what its owner saw.
+/// One member, its disk, and the effects that it has produced.
 final class TestMember {
     let options: RaftOptions
     let configuration: Configuration
@@ -10,14 +10,14 @@ final class TestMember {
     /// Nil while it is down.
     var raft: Raft?
     var memory: RaftInvariants.Memory?
-    /// Everything that was handed out as committed in this run.
+    /// All entries applied in this incarnation.
     var applied: [Entry] = []
     var readable: [RaftEffects.ReadGrant] = []
     var failedReads: [UInt64] = []
     var becameLeader = 0
-    /// The state file that the leader has for it.
+    /// The state file that the leader has offered to it.
     var wanted: RaftEffects.Install?
-    /// The peers to which it was told to have a channel.
+    /// The peers whose links were reported to it as connected.
     var met: [NodeID] = []
 
     init(options: RaftOptions, configuration: Configuration) {
@@ -26,8 +26,8 @@ final class TestMember {
     }
 }
 
-/// Members, their disks and the network between them; a script or a random walk decides what happens next. After each
-/// step all invariants are checked.
+/// Members, their disks and the network between them, driven by a scenario or a random walk. All invariants are checked after
+/// each step.
 final class TestCluster {
     /// Whether each member's own invariants are checked, in addition to those across members.
     var checksEachMember = true
@@ -38,13 +38,13 @@ final class TestCluster {
     var generator: RandomGenerator
     var invariants = ClusterInvariants()
     var violations: [String] = []
-    /// Pairs, ascending, between which nothing is carried.
+    /// Disconnected pairs, each sorted by id.
     var cut: [[NodeID]] = []
-    /// Answers loads at once, from the disk.
+    /// Whether requests to load entries are answered at once from the disk.
     var answersLoads = true
     /// Called with each drain's effects, for scripts that print them.
     var onEffects: ((TestMember, RaftEffects) -> Void)?
-    /// What the group began with, and the options of everybody.
+    /// The initial configuration, and the options of all members.
     private let first: Configuration
     private let edit: (inout RaftOptions) -> Void
 
@@ -92,7 +92,7 @@ final class TestCluster {
         drain(member)
     }
 
-    /// A new member begins with an empty disk. It knows the group as it was at first.
+    /// Starts a new member with an empty disk and the initial configuration.
     private func join(_ id: NodeID) {
         var options = RaftOptions(id: id)
         edit(&options)
@@ -102,7 +102,7 @@ final class TestCluster {
         for other in members { meet(other) }
     }
 
-    /// Opens the channels to members that are new to this one.
+    /// Opens links to peers that this member has just learned of.
     private func meet(_ member: TestMember) {
         guard let peers = member.raft?.peerIDs else { return }
         member.met.removeAll { !peers.contains($0) }
@@ -112,14 +112,14 @@ final class TestCluster {
         }
     }
 
-    /// Stops a member; `kept` of its writes on their way reached the disk.
+    /// Crashes a member. The first `kept` of its pending writes reach the disk.
     func crash(_ member: TestMember, kept: Int = 0) {
         member.disk.crash(kept: kept)
         member.raft = nil
         member.memory = nil
     }
 
-    /// Calls a member and carries out what it asks for.
+    /// Calls a member and executes its effects.
     @discardableResult
     func step<Result>(_ member: TestMember, _ body: (inout Raft) -> Result) -> Result? {
         guard member.raft != nil else { return nil }
@@ -128,7 +128,7 @@ final class TestCluster {
         return result
     }
 
-    /// Calls a member without draining it: the turn goes on.
+    /// Calls a member without draining it, so the turn continues.
     func call<Result>(_ member: TestMember, _ body: (inout Raft) -> Result) -> Result? {
         guard var raft = member.raft else { return nil }
         member.raft = nil
@@ -187,7 +187,7 @@ final class TestCluster {
         _ = call(member) { $0.loaded(for: load.peer, entries: entries, now: now) }
     }
 
-    /// The oldest write on its way becomes durable.
+    /// Makes the oldest pending write durable.
     @discardableResult
     func sync(_ member: TestMember) -> Bool {
         guard let sequence = member.disk.sync() else { return false }
@@ -208,7 +208,7 @@ final class TestCluster {
         step(member) { $0.compact(through: base) }
     }
 
-    /// A member fetches the state file that its leader has for it and installs it.
+    /// A member fetches and installs the state file that its leader has offered.
     func install(_ member: TestMember) -> Raft.InstallOutcome? {
         guard let wanted = member.wanted, let raft = member.raft else { return nil }
         member.wanted = nil
@@ -227,7 +227,7 @@ final class TestCluster {
         switch outcome {
         case .notNeeded: break
         case .kept, .restarted:
-            check(file.index > before.index, "what is installed is newer")
+            check(file.index > before.index, "the installed state file is newer")
             member.disk.state = file
             member.applied = file.applied
             if outcome == .kept {
@@ -282,7 +282,7 @@ final class TestCluster {
 
     // MARK: Longer steps
 
-    /// Delivers and syncs until nothing is on its way. Time stands still.
+    /// Delivers messages and syncs disks until nothing is in flight. Time doesn't advance.
     func settle(limit: Int = 10_000) {
         var count = 0
         while count < limit {
@@ -295,10 +295,10 @@ final class TestCluster {
                 return
             }
         }
-        report("the cluster does not come to rest")
+        report("the cluster does not settle")
     }
 
-    /// Lets time pass in steps of 1 ms, everything being delivered and synced at once.
+    /// Advances time in steps of 1 ms, with instant delivery and syncs.
     func run(_ duration: Nanoseconds, until condition: () -> Bool = { false }) {
         let end = now.instant + duration
         while now.instant < end, !condition() {
@@ -311,14 +311,14 @@ final class TestCluster {
         }
     }
 
-    /// Makes `id` campaign now: its timer is set to this moment. Its own lease and that of others stay as they are.
+    /// Makes `id` campaign now by firing its election timer. No member's leader lease changes.
     func campaign(_ id: Int) {
         let member = self[id]
         _ = call(member) { $0.electionDeadline = $0.clock }
         tick(member)
     }
 
-    /// A cluster that `id` leads, with everything settled.
+    /// Elects `id` and settles the cluster.
     func elect(_ id: Int) {
         advance(.milliseconds(600))
         campaign(id)

@@ -2,31 +2,31 @@ import Base
 
 @testable import Consensus
 
-/// A disk that holds one group: what is durable, and the writes on their way to it.
+/// The disk of one member: its durable state and its pending writes.
 struct TestDisk {
     var hardState = HardState()
-    /// A state file: what it covers, and what was applied by then.
+    /// A state file: its last index and term, and the entries applied up to that index.
     struct StateFile {
         var index = LogIndex.zero
         var term = Term.zero
         var applied: [Entry] = []
-        /// The newest configuration in it; nil while the group is what it was at its beginning.
+        /// Its newest configuration, or nil if membership has never changed.
         var configuration: LoggedConfiguration? { applied.last { $0.kind == .configuration }.flatMap(LoggedConfiguration.init) }
     }
 
-    /// All entries behind the base.
+    /// All entries after the base.
     var entries: [Entry] = []
     var baseIndex = LogIndex.zero
     var baseTerm = Term.zero
     /// The newest state file. Durable at once.
     var state = StateFile()
-    /// The log begins anew there, behind the write of that number.
+    /// Pending log resets. Each takes effect after the write with sequence number `after`.
     var restarts: [(after: UInt64, index: LogIndex, term: Term)] = []
     var commitHint = LogIndex.zero
-    /// Writes on their way, in order.
+    /// Pending writes, in order.
     var pending: [RaftEffects.Persist] = []
 
-    /// Makes the oldest write durable and answers its number.
+    /// Makes the oldest write durable and returns its sequence number.
     mutating func sync() -> UInt64? {
         guard !pending.isEmpty else { return nil }
         let write = pending.removeFirst()
@@ -54,11 +54,11 @@ struct TestDisk {
         entries = []
     }
 
-    /// Lets go of the entries through `index`, which a state file covers. Those that are not written yet never come.
+    /// Drops the entries through `index`, which a state file covers. This includes entries that are not written yet.
     mutating func compact(through index: LogIndex, term: Term, last sequence: UInt64) {
-        check(index <= state.index, "what goes is covered")
+        check(index <= state.index, "a state file covers the compacted entries")
         if index.rawValue > baseIndex.rawValue + UInt64(entries.count) {
-            // The log on the disk ends before: what is on its way is covered as far.
+            // The durable log ends before `index`, so the log is reset after the pending writes.
             restarts.append((sequence, index, term))
             return
         }
@@ -66,7 +66,7 @@ struct TestDisk {
         (baseIndex, baseTerm) = (index, term)
     }
 
-    /// The machine stops: of the writes on their way the first `kept` had reached the disk.
+    /// Simulates a crash in which only the first `kept` pending writes reached the disk.
     mutating func crash(kept: Int) {
         for write in pending.prefix(kept) { apply(write) }
         pending.removeAll()
@@ -92,7 +92,7 @@ struct TestDisk {
         return copy.recover()
     }
 
-    /// What recovery reads, as `ReplicaRecovery` would: the state file wins where the log ends before it or differs there.
+    /// Recovers as `ReplicaRecovery` would. The state file takes precedence if the log ends before it or conflicts with it.
     mutating func recover() -> RecoveredState {
         if term(at: state.index) != state.term {
             (baseIndex, baseTerm) = (state.index, state.term)
@@ -118,14 +118,14 @@ struct TestDisk {
 }
 
 extension LoggedConfiguration {
-    /// What an entry says, if it is one that changes the group.
+    /// Decodes a configuration entry. Returns nil if the payload is not a configuration.
     init?(_ entry: Entry) {
         guard let configuration = Configuration(payload: entry.payload) else { return nil }
         self.init(index: entry.index, configuration: configuration)
     }
 }
 
-/// A log with these terms, from index 1 on; payloads name term and index.
+/// A log with these terms, starting at index 1. Each payload contains its term and index.
 func makeEntries(_ terms: [UInt64]) -> [Entry] {
     terms.enumerated().map { position, term in
         Entry(

@@ -2,7 +2,7 @@ import Base
 
 @testable import Consensus
 
-/// How scenario files put things.
+/// Formats messages and state for scenario files.
 enum Words {
     static func message(_ message: Message) -> String {
         "\(message.from) -> \(message.to) term \(message.term): \(body(message.body))"

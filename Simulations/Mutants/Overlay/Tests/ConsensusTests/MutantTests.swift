@@ -13,8 +13,8 @@ import Testing
             ("changeAtOnce", false, true, ["leader completeness", "election safety", "state machine safety", "membership"]),
             ("stayAfterRemoval", false, true, ["membership"]),
         ])
-    func mutantIsFoundByTheModel(mutant: String, isStormy: Bool, changes: Bool, words: [String]) {
-        let plan = ModelRun.Plan(members: 3, hasMutant: true, isStormy: isStormy, changes: changes)
+    func mutantIsFoundByTheModel(mutant: String, crashesLeaders: Bool, changes: Bool, words: [String]) {
+        let plan = ModelRun.Plan(members: 3, hasMutant: true, crashesLeaders: crashesLeaders, changes: changes)
         for seed in 1...UInt64(1000) {
             let violations = MutantSwitch.with([mutant, "raftChecksOff"]) { ModelRun(seed: seed, plan: plan).run() }
             guard let first = violations.first else { continue }

@@ -3,8 +3,8 @@ import Testing
 
 @testable import Consensus
 
-/// Which voters get each append at once, and when the others get theirs.
-@Suite struct ThriftTests {
+/// Thrifty replication: only the voters needed for a quorum get each append at once. The others get delayed batches.
+@Suite struct ThriftyReplicationTests {
     private func serving(voters: UInt32 = 3, _ edit: (inout RaftOptions) -> Void = { _ in }) -> Solo {
         var member = Solo(voters: voters, options: edit)
         member.becomeServingLeader()
@@ -13,7 +13,7 @@ import Testing
         return member
     }
 
-    /// One proposal in one turn; it commits by the needed voters 2 (and 3).
+    /// Proposes one entry in one turn, and commits it with acknowledgements from `needed`.
     private func commitOne(_ member: inout Solo, needed: [UInt32] = [2]) -> [Message] {
         _ = member.propose("x")
         member.drain()
@@ -28,7 +28,7 @@ import Testing
         return messages
     }
 
-    @Test func aMajorityGetsItsEntriesAtOnceTheOtherVoterLater() {
+    @Test func aQuorumGetsEntriesAtOnceAndTheOtherVoterLater() {
         var member = serving()
         let messages = commitOne(&member)
         #expect(messages.map(\.to) == [NodeID(2)])
@@ -42,7 +42,7 @@ import Testing
         #expect(member.raft.nextDeadline > member.now.instant + .milliseconds(10))
     }
 
-    @Test func aGatheredFrameLeavesWithTheFourthFrame() {
+    @Test func theDelayedBatchIsSentWithTheFourthAppend() {
         var member = serving()
         for _ in 0..<3 { #expect(!commitOne(&member).contains { $0.to == NodeID(3) }) }
         _ = member.propose("x")
@@ -51,14 +51,14 @@ import Testing
         #expect(member.appends(to: 3).map(\.entries.count) == [4])
     }
 
-    @Test func withoutThriftEveryVoterGetsEachFrame() {
+    @Test func nonThriftyReplicationSendsEachAppendToEveryVoter() {
         var member = serving { $0.thrifty = false }
         _ = member.propose("x")
         member.drain()
         #expect(member.effects.messages.map(\.to) == [NodeID(2), NodeID(3)])
     }
 
-    @Test func fiveVotersNeedTwo() {
+    @Test func withFiveVotersTwoFollowersGetEntriesAtOnce() {
         var member = serving(voters: 5)
         let messages = commitOne(&member, needed: [2, 3])
         #expect(messages.map(\.to) == [NodeID(2), NodeID(3)])
@@ -67,13 +67,13 @@ import Testing
         #expect(member.effects.messages.map(\.to) == [NodeID(4), NodeID(5)])
     }
 
-    @Test func aLateVoterGivesItsPlaceToTheNext() {
+    @Test func aSlowVoterIsReplacedByTheNext() {
         var member = serving()
         _ = member.propose("x")
         member.drain()
         member.sync()
         #expect(member.effects.messages.isEmpty)
-        // 2 does not answer. Later proposals go to 3 at once, with all that was gathered.
+        // Member 2 doesn't respond. Later proposals go to member 3 at once, together with its delayed batch.
         member.now.instant = member.now.instant + .milliseconds(21)
         _ = member.propose("y")
         member.drain()
@@ -81,7 +81,7 @@ import Testing
         member.sync()
         member.accept(3, from: 3)
         #expect(member.raft.commitIndex == LogIndex(3))
-        // When 2 comes back it waits at the end of the list.
+        // When member 2 responds again, it has the lowest priority.
         member.accept(2, from: 2)
         _ = member.propose("z")
         member.drain()
@@ -89,7 +89,7 @@ import Testing
         #expect(member.appends(to: 2).isEmpty)
     }
 
-    @Test func aDisconnectedVoterGivesItsPlaceInTheSameTurn() {
+    @Test func aDisconnectedVoterIsReplacedInTheSameTurn() {
         var member = serving()
         _ = member.propose("x")
         member.drain()
@@ -98,7 +98,7 @@ import Testing
         #expect(member.appends(to: 3).map(\.entries.count) == [1])
     }
 
-    @Test func aSilentVoterIsNotRelied() {
+    @Test func anUnresponsiveVoterIsReplaced() {
         var member = serving()
         for _ in 0..<4 {
             member.pass(.milliseconds(50))
@@ -110,7 +110,7 @@ import Testing
         #expect(member.appends(to: 2).isEmpty)
     }
 
-    @Test func whenTooFewAreWellEverybodyGetsEverything() {
+    @Test func theLastHealthyVoterGetsEntriesAtOnce() {
         var member = serving(voters: 5)
         for peer in [2, 3, 4] as [UInt32] {
             member.raft.peerReset(NodeID(peer), isConnected: false, now: member.now, random: 0)
@@ -122,7 +122,7 @@ import Testing
         #expect(member.appends(to: 5).count == 1)
     }
 
-    @Test func jointConsensusSparesNobody() {
+    @Test func jointConsensusSendsToEveryVoter() {
         let configuration = Configuration(
             voters: [1, 2, 3].map { NodeID($0) }, outgoing: [1, 2, 4].map { NodeID($0) })
         var member = Solo(configuration: configuration)
@@ -132,7 +132,7 @@ import Testing
         #expect(member.effects.messages.map(\.to) == [NodeID(2), NodeID(3), NodeID(4)])
     }
 
-    @Test func announcingACommitFlushesWhatWasGathered() {
+    @Test func announcingACommitFlushesTheDelayedBatch() {
         var member = serving()
         _ = commitOne(&member)
         member.raft.announceCommit(to: NodeID(3))

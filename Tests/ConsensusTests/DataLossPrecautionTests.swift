@@ -3,10 +3,10 @@ import Testing
 
 @testable import Consensus
 
-/// What may be believed of a member whose disk may have forgotten something.
-@Suite struct ReturningTests {
-    /// It may have an older copy, and say so only in a moment.
-    @Test func onANewChannelNothingIsToldToBeCommittedBeforeThePeerHasAnswered() {
+/// Precautions against a member that may have lost data.
+@Suite struct DataLossPrecautionTests {
+    /// The peer may have restarted from an older copy of its data and not have reported that yet.
+    @Test func noCommitIndexIsSentOnANewLinkUntilThePeerResponds() {
         var member = Solo()
         member.becomeServingLeader()
         _ = member.propose("a")
@@ -29,8 +29,8 @@ import Testing
         #expect(member.heartbeats(to: 2).map(\.commitIndex) == [LogIndex(2)])
     }
 
-    /// It may have left the leader that it hears for a newer term, and somebody else knows.
-    @Test func whoHasNotMetEverybodyAcknowledgesNothing() {
+    /// The member may have lost a newer term that only another peer remembers, so its current leader may be stale.
+    @Test func aMemberWithholdsAcknowledgementsUntilItHasMetAllPeers() {
         for endsByTime in [false, true] {
             var member = Solo([1], term: 1)
             let end = member.now.instant + .milliseconds(1000)
@@ -52,7 +52,7 @@ import Testing
         }
     }
 
-    @Test func whatWasWithheldIsForTheLeaderOfThatTermAlone() {
+    @Test func withheldAcknowledgementsAreDroppedInANewTerm() {
         var member = Solo([1], term: 1)
         member.raft.reserve(votesUntil: .never, acknowledgementsUntil: .never)
         member.receiveAppend(from: 2, term: 1, previous: (1, 1), entries: [1])
