@@ -38,7 +38,7 @@ extension ByteBuffer {
         /// `reserve` and `commit` in one: the caller fills all `count` bytes.
         @inlinable @inline(__always)
         package func extend(by count: Int) -> UnsafeMutableRawPointer {
-            check(count >= 0, "a buffer is extended by no less than nothing")
+            check(count >= 0, "the number of bytes to add is not negative")
             if state.pointee.capacity - state.pointee.tail < count { state.pointee.grow(count) }
             defer { state.pointee.tail += count }
             return state.pointee.storage + state.pointee.tail
@@ -47,7 +47,7 @@ extension ByteBuffer {
         /// As `ByteBuffer.truncate`.
         @inlinable
         package func truncate(to count: Int) {
-            check(count >= 0 && count <= self.count, "a buffer is only cut shorter")
+            check(count >= 0 && count <= self.count, "truncation does not grow a buffer")
             state.pointee.tail = state.pointee.head + count
         }
 

@@ -1,5 +1,5 @@
-/// A limit on what is appended, for replies of unknown length. Writers don't check it. When the buffer would have to grow beyond it, the
-/// buffer drops what was appended since the limit was set, and `endLimit` reports that.
+/// A limit on appended bytes, for replies of unknown length. Writers don't check it. When the buffer would have to grow beyond
+/// it, the buffer drops what was appended since the limit was set, and `endLimit` reports that.
 extension ByteBuffer {
     static let limitSlack: Int = 256
 

@@ -91,7 +91,7 @@ package final class ByteBuffer {
     ///   - capacity: bytes to allocate at once.
     ///   - alignment: of the first byte, in bytes; 4096 where the buffer is handed to direct disk I/O.
     package init(capacity: Int = 256, alignment: Int = 16) {
-        check(capacity > 0 && alignment > 0, "a buffer has a capacity")
+        check(capacity > 0 && alignment > 0, "a buffer's capacity is positive")
         state = .allocate(capacity: 1)
         let storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: alignment)
         state.initialize(to: State(storage: storage, capacity: capacity, alignment: alignment))
@@ -120,7 +120,7 @@ package final class ByteBuffer {
     /// Drops `count` bytes from the front.
     @inlinable
     package func consume(_ count: Int) {
-        check(count >= 0 && count <= tail - head, "only bytes that are there are consumed")
+        check(count >= 0 && count <= tail - head, "no more bytes are consumed than the buffer holds")
         head += count
         state.pointee.passed += count
         if head == tail { head = 0; tail = 0 }
@@ -129,7 +129,7 @@ package final class ByteBuffer {
     /// Truncates the buffer to its first `count` bytes.
     @inlinable
     package func truncate(to count: Int) {
-        check(count >= 0 && count <= tail - head, "a buffer is only cut shorter")
+        check(count >= 0 && count <= tail - head, "truncation does not grow a buffer")
         tail = head + count
     }
 

@@ -111,14 +111,14 @@ package struct ByteView {
     /// As above; `wide` where the processor has AVX2.
     @inline(__always)
     func firstIndex(of byte: UInt8, followedBy rest: ByteView, wide: Bool) -> Int? {
-        check(!rest.isEmpty, "what is searched for has more than one byte")
+        check(!rest.isEmpty, "the search pattern is longer than one byte")
         if count <= rest.count { return nil }
         let bytes = start.assumingMemoryBound(to: UInt8.self)
         let others = rest.start.assumingMemoryBound(to: UInt8.self)
         let found =
             wide
             ? coracle_find_avx2(bytes, count, byte, others, rest.count) : coracle_find(bytes, count, byte, others, rest.count)
-        check(found < count - rest.count, "what is found lies inside its view")
+        check(found < count - rest.count, "a match is within the view")
         return found < 0 ? nil : found
     }
 

@@ -40,7 +40,7 @@ package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible
     @inlinable package var next: LogIndex { LogIndex(rawValue + 1) }
     /// The previous index. The index must not be zero.
     @inlinable package var previous: LogIndex {
-        check(rawValue > 0, "nothing comes before index 0")
+        check(rawValue > 0, "log index 0 has no predecessor")
         return LogIndex(rawValue - 1)
     }
     @inlinable package static func < (a: LogIndex, b: LogIndex) -> Bool { a.rawValue < b.rawValue }

@@ -78,7 +78,7 @@ package struct LargeInteger: Equatable {
             limbs[index] = UInt32(truncatingIfNeeded: difference)
             borrow = difference < 0 ? -1 : 0
         }
-        check(borrow == 0, "only the smaller is taken away")
+        check(borrow == 0, "a subtraction does not underflow")
         trim()
         return true
     }

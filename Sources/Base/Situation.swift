@@ -1,5 +1,5 @@
-/// Coverage marks for situations that only faults lead to. A simulation that never reaches one proves nothing about it, so it
-/// notes which ones it has reached.
+/// Coverage marks for code paths that only faults lead to. A simulation proves nothing about a path that it never reaches, so it
+/// records the marks that it has reached.
 ///
 /// Marks exist only in builds with the trait `Simulation`; elsewhere `meets` does nothing. `Simulations/PlantedFaults` lists
 /// their names.

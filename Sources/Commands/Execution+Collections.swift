@@ -134,7 +134,7 @@ extension Execution {
 
     /// `count` distinct numbers below `size`, chosen uniformly.
     func distinctRanks(_ count: Int, below size: Int) -> [Int] {
-        check(count >= 0 && count <= size, "only what is there can be chosen")
+        check(count >= 0 && count <= size, "no more distinct ranks are chosen than exist")
         var chosen: [Int] = []
         chosen.reserveCapacity(count)
         if count > size / 4 {

@@ -11,12 +11,12 @@ extension Arguments {
             append(offset: offset, count: word.count)
             offset += word.count
         }
-        check(offset == scratch.count, "the arguments are all that was copied")
+        check(offset == scratch.count, "the arguments cover all copied bytes")
     }
 
     /// Replaces the arguments with a range of another list's arguments, without copying their bytes.
     package func take(_ other: Views, from first: Int, count length: Int) {
-        check(first >= 0 && length >= 0 && first + length <= other.count, "a run of arguments lies in their list")
+        check(first >= 0 && length >= 0 && first + length <= other.count, "the argument range is within bounds")
         removeAll(over: other.state.pointee.base)
         for index in first..<first + length {
             let slot = other.state.pointee.slots[index]

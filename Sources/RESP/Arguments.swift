@@ -8,7 +8,7 @@ import Base
 /// `append(offset:count:)`. The views are valid as long as the bytes under them.
 @usableFromInline
 package final class Arguments {
-    /// Where one argument lies, in bytes from the start of the base.
+    /// The position of one argument, in bytes from the start of the base.
     @frozen @usableFromInline
     struct Slot {
         @usableFromInline var offset: Int
@@ -23,7 +23,7 @@ package final class Arguments {
     /// The mutable state, behind a constant pointer for the same reason as `ByteBuffer.State`.
     @frozen @usableFromInline
     struct State {
-        /// The bytes that the offsets count from.
+        /// The buffer that the offsets refer to.
         @usableFromInline var base: ByteView
         @usableFromInline var slots: UnsafeMutablePointer<Slot>
         @usableFromInline var count = 0
@@ -31,7 +31,7 @@ package final class Arguments {
     }
 
     @usableFromInline let state: UnsafeMutablePointer<State>
-    /// Owns the bytes of inline commands, whose quotes and escapes are resolved, and of words that were copied.
+    /// Owns the bytes of inline commands, whose quotes and escapes are resolved, and of copied arguments.
     let scratch = ByteBuffer(capacity: 16)
 
     /// An empty list with room for a usual command.
@@ -112,7 +112,7 @@ package final class Arguments {
     /// Adds the `count` bytes at `offset` of the base as the next argument. They need to be in the base only when it is read.
     @inlinable
     package func append(offset: Int, count length: Int) {
-        check(offset >= 0 && length >= 0, "an argument lies inside its base")
+        check(offset >= 0 && length >= 0, "an argument is within the input buffer")
         if state.pointee.count == state.pointee.capacity { grow() }
         state.pointee.slots[state.pointee.count] = Slot(offset: offset, count: length)
         state.pointee.count += 1

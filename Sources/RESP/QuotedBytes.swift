@@ -1,7 +1,7 @@
 import Base
 
 extension ByteBuffer {
-    /// Appends bytes between quotes, as MONITOR and redis-cli show them: line ends, quotes and what is not printable ASCII become
+    /// Appends bytes between quotes, as MONITOR and redis-cli show them: line ends, quotes and non-printable bytes become
     /// escapes that an inline command understands.
     package func append(quoted bytes: ByteView) {
         append(byte: 0x22)

@@ -54,7 +54,7 @@ package enum ReplyOutcome: Equatable, Sendable {
 /// An incremental parser for RESP2 and RESP3 replies. Elements of an unfinished aggregate are kept, so nothing is parsed twice
 /// but the last string.
 package struct ReplyParser {
-    /// What is accepted.
+    /// The limits on the input.
     package var limits: ReplyLimits
     /// Aggregates that have begun, outermost first.
     private var open: [Aggregate] = []
@@ -86,7 +86,7 @@ package struct ReplyParser {
             while true {
                 switch try step(input, &position) {
                 case .incomplete(let need):
-                    check(need > input.count - position, "a parser that wants more says how much")
+                    check(need > input.count - position, "an incomplete parse reports how many bytes it needs")
                     return .incomplete(consumed: position, need: need)
                 case .aggregate(let type, let count) where count > 0:
                     if open.count == limits.depthMax { throw .tooBig }

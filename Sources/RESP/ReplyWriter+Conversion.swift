@@ -21,7 +21,7 @@ extension ReplyWriter {
         var parts = 0
         while offset < bytes.count {
             guard let end = bytes.firstIndex(of: ASCII.carriageReturn, from: offset) else {
-                unreachable("a reply's lines have ends")
+                unreachable("every line of a reply is terminated")
             }
             let text = bytes.slice(offset + 1, end - offset - 1)
             let line = bytes.slice(offset, end + 2 - offset)

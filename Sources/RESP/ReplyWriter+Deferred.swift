@@ -32,7 +32,7 @@ extension ReplyWriter {
         check(count >= 0, "an aggregate has no negative length")
         if discards || !buffer.admits(0) { return }
         let body = buffer.count - begun.offset
-        check(body >= 0, "an aggregate ends behind its beginning")
+        check(body >= 0, "an aggregate ends after its start")
         // Write the header after the body to learn its size, then move it to the front.
         switch begun.kind {
         case .array: array(count)
@@ -44,7 +44,7 @@ extension ReplyWriter {
         let header = buffer.view.slice(begun.offset + body, size)
         var saved: (UInt64, UInt64, UInt64) = (0, 0, 0)
         withUnsafeMutableBytes(of: &saved) { saved in
-            check(size <= saved.count, "a header is short")
+            check(size <= saved.count, "an aggregate's header fits its size limit")
             saved.copyMemory(from: header.rawBuffer)
             let start = UnsafeMutableRawPointer(mutating: buffer.view.start) + begun.offset
             (start + size).copyMemory(from: start, byteCount: body)

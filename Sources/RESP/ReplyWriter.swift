@@ -17,7 +17,7 @@ package struct ReplyWriter {
     let keepsShapes: Bool
     /// Whether everything is dropped instead (`CLIENT REPLY OFF` and `SKIP`).
     package var discards: Bool {
-        didSet { check(discards || !oldValue, "a writer that discards has nowhere to write to") }
+        didSet { check(discards || !oldValue, "a writer that discards never starts writing again") }
     }
 
     /// Nothing is ever written to it, so all threads can share it.
@@ -261,7 +261,7 @@ private func shortHeader(_ marker: UInt8, _ digit: UInt32) -> UInt32 {
 /// Writes a marker, a length and a line end at `offset` (at most 23 bytes); returns the offset after them.
 @inline(__always)
 func header(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ marker: UInt8, _ length: UInt64) -> Int {
-    check(room.count - offset >= 23, "a header has room")
+    check(room.count - offset >= 23, "the header fits the reserved space")
     if length < 10 {
         room.storeBytes(of: shortHeader(marker, UInt32(length)), toByteOffset: offset, as: UInt32.self)
         return offset + 4
@@ -284,7 +284,7 @@ func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, _ value: Int6
 @inline(__always)
 func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, magnitude: UInt64) -> Int {
     let end = offset + decimalDigitCount(magnitude)
-    check(end <= room.count, "digits have room")
+    check(end <= room.count, "the digits fit the reserved space")
     var rest = magnitude
     var position = end
     // Two digits at a time.
@@ -306,7 +306,7 @@ func decimal(_ room: UnsafeMutableRawBufferPointer, _ offset: Int, magnitude: UI
 /// Copies a view to `offset`, where there must be room.
 @inline(__always)
 func copy(_ bytes: ByteView, to room: UnsafeMutableRawBufferPointer, at offset: Int) {
-    check(offset >= 0 && offset <= room.count - bytes.count, "copied bytes have room")
+    check(offset >= 0 && offset <= room.count - bytes.count, "the copied bytes fit the reserved space")
     if bytes.isEmpty { return }
     UnsafeMutableRawBufferPointer(rebasing: room[offset..<(offset + bytes.count)]).copyMemory(from: bytes.rawBuffer)
 }

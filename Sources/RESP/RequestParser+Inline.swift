@@ -4,7 +4,7 @@ import Base
 // other escaped byte as it is; '…' resolves only \'. Quotes may start inside a word, as in a shell, but a closing quote must end
 // its word.
 extension RequestParser {
-    /// Parses one line into words, whose bytes live in the scratch buffer of `arguments`.
+    /// Parses one line into arguments, whose bytes live in the scratch buffer of `arguments`.
     @inline(never)
     mutating func inline(_ input: ByteView, _ arguments: Arguments) -> ParseOutcome {
         let feed: Int

@@ -25,7 +25,7 @@ package struct RequestParser {
     /// argument, whatever its size).
     static let argumentsKeptMin = 32
 
-    /// What is accepted. May change between two calls.
+    /// The limits on the input. May change between two calls.
     package var limits: RequestLimits
     /// False while the client must still authenticate: the limits are tighter then.
     package var isAuthenticated = true
@@ -63,11 +63,13 @@ package struct RequestParser {
         }
         switch outcome {
         case .command(let consumed), .empty(let consumed):
-            check(consumed > 0 && consumed <= input.count, "a parser consumes some of what is there")
+            check(
+                consumed > 0 && consumed <= input.count, "a parsed command consumes at least one byte, and no more than the input"
+            )
             need = 1
             searchedLine = -1
         case .incomplete(let least):
-            check(least > input.count, "a parser that wants more says how much")
+            check(least > input.count, "an incomplete parse reports how many bytes it needs")
             need = least
         case .failure(let error):
             failure = error

@@ -19,7 +19,7 @@ struct LuaValueReader {
     /// The next value. The reply comes from this node, so it is complete and not deeply nested.
     mutating func next() throws(Failure) -> Value {
         guard let end = bytes.firstIndex(of: 0x0D, from: offset) else {
-            unreachable("a reply's lines have ends")
+            unreachable("every line of a reply is terminated")
         }
         let type = bytes[offset]
         let line = bytes.slice(offset + 1, end - offset - 1)

@@ -24,7 +24,7 @@ extension ScriptingCommands {
 
     /// `as?` would search the runtime's tables at every call.
     static func engine(_ runner: any ScriptRunner) -> ScriptEngine {
-        check(type(of: runner) == ScriptEngine.self, "a table with the commands of scripts has their runner")
+        check(type(of: runner) == ScriptEngine.self, "a table with scripting commands has a script runner")
         return unsafeDowncast(runner, to: ScriptEngine.self)
     }
 }

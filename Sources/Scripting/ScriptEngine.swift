@@ -231,7 +231,7 @@ final class ScriptEngine {
     ///
     /// - Parameter willReply: called before the script replies.
     func goOn(_ execution: Execution, _ willReply: () -> Void) {
-        check(isRunning, "a run goes on that has begun")
+        check(isRunning, "only a running script is resumed")
         if execution.scriptSlice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
             execution.suspend()
@@ -280,7 +280,7 @@ final class ScriptEngine {
 
     /// Ends the current run with an error, because a client asked to kill it.
     func endForUser(_ execution: Execution, _ willReply: () -> Void) {
-        check(isRunning, "a run ends that has begun")
+        check(isRunning, "only a running script is ended")
         willReply()
         let text = ByteBuffer(capacity: 128)
         text.append("ERR Script killed by user with ")
@@ -296,7 +296,7 @@ final class ScriptEngine {
 
     /// Abandons the current run.
     func drop() {
-        check(isRunning, "a run is given up that has begun")
+        check(isRunning, "only a running script is aborted")
         end(host.execution)
     }
 
@@ -359,7 +359,7 @@ final class ScriptEngine {
             text.append("ERR the script was stopped when it had ")
             text.append(decimal: Int64(engine.limits.bytesMax))
             text.append(" bytes, which is the limit")
-        case .finished, .paused, .waiting: unreachable("a run that has an error ended with one")
+        case .finished, .paused, .waiting: unreachable("only a failed run has an error to report")
         }
         return text
     }

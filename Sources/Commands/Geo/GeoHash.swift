@@ -75,7 +75,7 @@ struct GeoHash: Equatable {
 
     private func edges(_ cell: UInt32, _ range: ClosedRange<Double>) -> ClosedRange<Double> {
         let scale = range.upperBound - range.lowerBound
-        check(step >= 0 && step <= GeoHash.stepMax, "a grid has a number of steps")
+        check(step >= 0 && step <= GeoHash.stepMax, "a geohash's step count is within bounds")
         // Two to the power of -step: multiplying by it is exact.
         let part = Double(bitPattern: UInt64(1023 - step) << 52)
         let low = range.lowerBound + Double(cell) * part * scale

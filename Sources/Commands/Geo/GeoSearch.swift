@@ -53,7 +53,7 @@ struct GeoSearch {
         }
         if !isConsistent(execution) { return false }
         if source != nil, let center, let kind { shape = GeoShape(center: center, kind: kind, unit: unit) }
-        check(source == nil || shape != nil, "a search in something has a shape")
+        check(source == nil || shape != nil, "a search of an existing key has a shape")
         return true
     }
 

@@ -165,7 +165,7 @@ enum Trigonometry {
         var sum = arcsineTerms[0]
         for term in 1..<9 { sum = sum * square + arcsineTerms[term] }
         let angle = value * sum
-        // One step of Newton's method, with the sine exact enough to see what is missing.
+        // One step of Newton's method, with the sine precise enough to show the remaining error.
         let fraction = Fraction(angle)
         let scale = 128 + fraction.shift
         let wanted = UInt128(value.significandBitPattern | 1 << 52) << UInt128(scale + Int(value.exponent) - 52)
@@ -175,10 +175,10 @@ enum Trigonometry {
         return (angle, difference / (1 - square).squareRoot())
     }
 
-    /// The arcsine, in radians, of a number from 0 to 1; what is larger counts as 1.
+    /// The arcsine, in radians, of a number from 0 to 1; larger values are clamped to 1.
     static func arcsine(_ value: Double) -> Double {
         if value.isNaN { return .nan }
-        check(value >= 0, "an arcsine is asked of a number that is not negative")
+        check(value >= 0, "the arcsine's argument is not negative")
         if value >= 1 { return halfPi }
         if value <= 0.5 {
             let (angle, rest) = arcsineParts(value, rest: 0)

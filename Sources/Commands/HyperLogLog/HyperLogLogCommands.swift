@@ -212,7 +212,7 @@ enum HyperLogLogCommands {
         for register in registers.indices where registers[register] > 0 {
             let raised = HyperLogLog.raise(
                 &target, register, to: registers[register], sparseBytesMax: limit, from: &start)
-            check(raised != .damaged, "what was merged is whole")
+            check(raised != .damaged, "a merged HyperLogLog is valid")
         }
     }
 

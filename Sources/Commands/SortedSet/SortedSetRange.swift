@@ -126,7 +126,7 @@ struct SortedSetRange {
     /// Negative: no limit.
     var limit: Int
 
-    /// Reads the two ends at arguments `first` and `first + 1` and the options behind them. Nil after the error was replied.
+    /// Reads the two ends at arguments `first` and `first + 1` and the options after them. Nil after the error was replied.
     ///
     /// - Parameters:
     ///   - by: fixed by the command, or nil.

@@ -60,7 +60,7 @@ extension StreamCommands {
             let key = arguments[request.keys + index]
             guard case .value(let value) = execution.write(StreamValue.self, at: key), let edit = value.edit(arguments[names])
             else {
-                unreachable("a group that was found is there")
+                unreachable("a group that was found still exists")
             }
             let now = execution.nowMilliseconds
             var consumer = consumer(named: arguments[names + 1], in: edit.group, now: now, of: key, execution)

@@ -21,7 +21,7 @@ private struct SetOptions {
     }
     var words: Words = []
     var unit: Unit?
-    /// The argument that holds the deadline.
+    /// The argument that holds the expiry time or TTL.
     var deadlineIndex = 0
 
     /// Parses the arguments from `start` on; nil is a syntax error.

@@ -97,7 +97,7 @@ struct SubsequenceTable {
                 j -= 1
             }
         }
-        check(result.count == length, "the way back passes every match")
+        check(result.count == length, "the backtrace visits every match")
         result.reverse()
         return result
     }

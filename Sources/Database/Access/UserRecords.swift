@@ -17,7 +17,7 @@ struct UserRecords: SystemTable {
 
     static func index(_ execution: Execution) {
         execution.forEachRecord(kind) { key, value, _ in
-            guard let user = user(key, value, execution.table) else { unreachable("a user's record can be read") }
+            guard let user = user(key, value, execution.table) else { unreachable("a stored user can be decoded") }
             execution.access.insert(user)
         }
     }

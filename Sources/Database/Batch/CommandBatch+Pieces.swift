@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-// A large command goes through the log in fragments ("pieces"). This keeps entries and peer frames to a few MiB, so heartbeats
+// A large command goes through the log in fragments. This keeps entries and peer frames to a few MiB, so heartbeats
 // and other clients' commands are not delayed for long. Each fragment is an item with its own sequence number, so it is applied
 // once and in order, even across a leader change. Concatenated, the fragments are the bytes that `appendItem` would have written.
 // The command executes with its last fragment and replies under that fragment's number.
@@ -36,7 +36,7 @@ extension CommandBatch {
             appendItemHeader(
                 kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: header)
             total = header.count + arguments.byteCount
-            check(total <= assembledBytesMax, "a command is no larger than what is put together again")
+            check(total <= assembledBytesMax, "a fragmented command is within the reassembly limit")
         }
 
         /// Whether all fragments are written.
@@ -46,7 +46,7 @@ extension CommandBatch {
         ///
         /// - Parameter bytesMax: the maximum fragment size; must be less than `total`.
         package mutating func appendPiece(_ arguments: Arguments, bytesMax: Int, to buffer: ByteBuffer) {
-            check(!isComplete && bytesMax > 0 && total > bytesMax, "only a large command goes in pieces")
+            check(!isComplete && bytesMax > 0 && total > bytesMax, "only a large command is fragmented")
             var room = min(bytesMax, total - written)
             appendPieceHeader(
                 written == 0 ? .firstPiece : written + room == total ? .lastPiece : .piece, database, connection, bytes: room,

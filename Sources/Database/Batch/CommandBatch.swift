@@ -68,7 +68,9 @@ package enum CommandBatch {
     package static func appendBatchHeader(
         owner: NodeID, incarnation: Incarnation, first: UInt64, count: Int, byteCount: Int, to buffer: ByteBuffer
     ) {
-        check(count >= 0 && count <= UInt32.max && byteCount >= 0 && byteCount <= UInt32.max, "a batch is within its format")
+        check(
+            count >= 0 && count <= UInt32.max && byteCount >= 0 && byteCount <= UInt32.max,
+            "a batch's sizes fit its header fields")
         buffer.append(integer: owner.rawValue)
         buffer.append(integer: incarnation.rawValue)
         buffer.append(integer: first)
@@ -89,7 +91,7 @@ package enum CommandBatch {
         to buffer: ByteBuffer
     ) {
         check(database >= 0 && database < Execution.databases, "a database has a number from 0 to 15")
-        check(kind.isWhole, "pieces are written by who cuts them")
+        check(kind.isWhole, "fragments are appended by their own function, not as complete items")
         appendItemHeader(
             kind, database: database, connection: connection, version: version, user: user, arguments: arguments, to: buffer)
         let words = arguments.views

@@ -69,7 +69,7 @@ struct HandoverRecords: SystemTable {
     static func index(_ execution: Execution) {
         execution.forEachRecord(kind) { key, value, _ in
             var reader = ByteReader(value)
-            guard let client = ClientReference(&reader) else { unreachable("the record of a handover can be read") }
+            guard let client = ClientReference(&reader) else { unreachable("a stored pending delivery can be decoded") }
             execution.handovers.add(key.integer(at: 0, as: UInt64.self).bigEndian, of: client)
         }
     }

@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// Pending deliveries ("handovers"): elements that blocking commands popped for clients that have not received them yet.
+/// Pending deliveries: elements that blocking commands popped for clients that have not received them yet.
 ///
 /// BLPOP removes an element on all nodes before the client's node writes the reply. If the client or its node is gone by then,
 /// the element would be lost. So a system key holds the commands that undo the pop, until the node confirms that it sent the
@@ -128,11 +128,11 @@ extension Execution {
         if handovers.isEmpty { return }
         for (sequence, _) in handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else {
-                unreachable("what is handed over has a record")
+                unreachable("every pending delivery has a system key")
             }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil else {
-                unreachable("the record of a handover can be read")
+                unreachable("a stored pending delivery can be decoded")
             }
             let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
             copy.append(record)
@@ -153,12 +153,12 @@ extension Execution {
 
     private func takeBack(_ sequence: UInt64, of client: ClientReference, behind entry: LogIndex) {
         guard let record = record(.handover, sequenceKey(sequence)) else {
-            unreachable("what is handed over has a record")
+            unreachable("every pending delivery has a system key")
         }
         var reader = ByteReader(record)
         guard ClientReference(&reader) != nil, let index = reader.integer(UInt64.self), let database = reader.integer(UInt8.self),
             let commands = reader.integer(UInt8.self)
-        else { unreachable("the record of a handover can be read") }
+        else { unreachable("a stored pending delivery can be decoded") }
         if index <= entry.rawValue { return }
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
         copy.append(record.dropFirst(reader.offset))
@@ -173,7 +173,7 @@ extension Execution {
         for _ in 0..<commands {
             guard RecordedWords.read(&reader, into: waitingArguments),
                 case .command(let command) = table.resolve(waitingArguments)
-            else { unreachable("what puts something back is a command") }
+            else { unreachable("a pending delivery's undo command is valid") }
             answer.removeAll()
             call(command, waitingArguments.views, reply: ReplyWriter(answer))
             if answer.view.equals(ByteView(":0\r\n")) { return }

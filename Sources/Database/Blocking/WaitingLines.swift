@@ -155,7 +155,7 @@ package final class WaitingLines {
 
     /// Adds a waiter. It may be older than existing waiters, for example while the index is rebuilt.
     func add(_ waiter: Waiter, keys: [ByteView]) {
-        check(waiters[waiter.sequence] == nil && byClient[waiter.client] == nil, "a client waits with one command")
+        check(waiters[waiter.sequence] == nil && byClient[waiter.client] == nil, "a client has at most one blocked command")
         waiters[waiter.sequence] = waiter
         byClient[waiter.client] = waiter.sequence
         countByNode[waiter.client.owner, default: 0] += 1
@@ -172,7 +172,7 @@ package final class WaitingLines {
     }
 
     func remove(_ waiter: Waiter) {
-        check(waiters[waiter.sequence] === waiter, "who is removed waits")
+        check(waiters[waiter.sequence] === waiter, "only a blocked client is removed from the index")
         leave(waiter)
         for line in waiter.lines {
             line.members -= 1

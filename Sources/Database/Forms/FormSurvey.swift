@@ -64,7 +64,7 @@ package struct FormSurvey {
             }
             note(hash.page, isRoot: true)
         case let stream as StreamValue: note(stream)
-        default: unreachable("every kind of collection has forms")
+        default: unreachable("every collection type has known encodings")
         }
     }
 
@@ -100,7 +100,7 @@ package struct FormSurvey {
         case .inner:
             forms.insert(.tableOfLeaves)
             for index in 0..<page.count { note(CountedNode(page: page).child(index), isRoot: false) }
-        case .blob, .streamNode, .streamGroup: unreachable("a set or a hash has no such page of its own")
+        case .blob, .streamNode, .streamGroup: unreachable("a set or hash has a page of an expected kind")
         }
     }
 

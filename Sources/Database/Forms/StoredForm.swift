@@ -42,7 +42,7 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
 package struct StoredForms: Equatable, Sendable {
     private var bits: UInt64 = 0
 
-    package init() { check(StoredForm.allCases.count <= 64, "there is a bit for each form") }
+    package init() { check(StoredForm.allCases.count <= 64, "every encoding has a bit in the set") }
 
     /// Parses `text`.
     package init?(text: some StringProtocol) {

@@ -93,7 +93,7 @@ struct SyntaxParsing {
     /// All arguments of the text.
     mutating func all() -> [ArgumentSyntax] {
         let arguments = list()
-        check(position == items.count, "a syntax text closes what it opens")
+        check(position == items.count, "the brackets of a syntax text are balanced")
         return arguments
     }
 
@@ -136,7 +136,7 @@ struct SyntaxParsing {
         }
     }
 
-    /// What is inside brackets: one argument, a block of several, or a choice.
+    /// The content of brackets: one argument, a block of several, or a choice.
     private mutating func group(_ isOptional: Bool) -> ArgumentSyntax {
         position += 1
         var alternatives: [ArgumentSyntax] = []
@@ -148,7 +148,7 @@ struct SyntaxParsing {
             let item = next
             position += 1
             if item == .bar { continue }
-            check(item == .close, "a syntax text closes what it opens")
+            check(item == .close, "the brackets of a syntax text are balanced")
             break
         }
         var argument = alternatives[0]

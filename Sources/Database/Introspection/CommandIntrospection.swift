@@ -229,7 +229,7 @@ package enum CommandIntrospection {
             } else if arguments[3].equalsIgnoringCase("pattern") {
                 accepts = { command in Array(command.fullName.utf8).withView { globMatch(value, $0, ignoringCase: true) } }
             } else if arguments[3].equalsIgnoringCase("module") {
-                // There are no modules, so none of their commands.
+                // Modules are not supported, so this filter matches nothing.
                 accepts = { _ in false }
             } else {
                 return reply.error("ERR syntax error")
@@ -284,7 +284,7 @@ package enum CommandIntrospection {
 
 /// The replies of HELP subcommands.
 package enum CommandHelp {
-    /// Replies some lines between Redis's first and last ones.
+    /// Replies with the given lines, between Redis's standard header and footer.
     package static func reply(_ name: String, _ lines: [String], _ reply: ReplyWriter) {
         let all = ["\(name) <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"] + lines + ["HELP", "    Print this help."]
         reply.array(all.count)

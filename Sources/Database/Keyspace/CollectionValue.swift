@@ -21,12 +21,12 @@ import Base
 
     /// The type; the same for all instances of a subclass.
     package class var type: ValueType {
-        unreachable("a collection says its type")
+        unreachable("a collection subclass overrides its type")
     }
 
     /// Number of elements (fields of a hash, members of a set, entries of a stream). In constant time.
     package var count: Int {
-        unreachable("a collection counts its elements")
+        unreachable("a collection subclass overrides its element count")
     }
 
     /// Whether the key stays when the last element goes.
@@ -38,7 +38,7 @@ import Base
     /// Bytes of memory that the value takes, its own object included, in constant time. An estimate that goes up and
     /// down with what is really allocated.
     package var memoryBytes: Int {
-        unreachable("a collection accounts for its memory")
+        unreachable("a collection subclass overrides its memory size")
     }
 
     /// Whether the value is just one page, which the entry can store without this object (`OpenValues`).
@@ -46,31 +46,31 @@ import Base
 
     /// Transfers the page and its reference to the caller. Requires `isBarePage`.
     func giveUpPage() -> Page {
-        unreachable("only a value that is a bare page gives it up")
+        unreachable("only a bare-page value detaches its page")
     }
 
     /// Adopts a page that a value of the same type gave up. Requires that this value has no page.
-    func take(_ page: Page) { unreachable("only a value that can be a bare page takes one over") }
+    func take(_ page: Page) { unreachable("only a type that supports bare pages adopts one") }
 
     /// What OBJECT ENCODING answers.
     package var encodingName: StaticString {
-        unreachable("a collection names its encoding")
+        unreachable("a collection subclass overrides its encoding name")
     }
 
     /// The digest of the content, which must not depend on layout: equal content in equal order (where there is one)
     /// gives equal digests.
     package func digest(seed: UInt64) -> Digest {
-        unreachable("a collection has a digest")
+        unreachable("a collection subclass overrides its digest")
     }
 
     /// An independent copy, for COPY.
     package func copy() -> CollectionValue {
-        unreachable("a collection can be copied")
+        unreachable("a collection subclass overrides copying")
     }
 
     /// Whether a copy still shares all its pages with the original, which means that neither has changed.
     func sharesContent(with other: CollectionValue) -> Bool {
-        unreachable("a collection compares its pages")
+        unreachable("a collection subclass overrides `sharesContent`")
     }
 
     /// Frees up to `budget` elements of an unused value and subtracts the work from `budget`. Returns true when the rest can be

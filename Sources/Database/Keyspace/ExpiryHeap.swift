@@ -37,11 +37,11 @@ final class ExpiryHeap {
     @inline(__always)
     private subscript(index: Int) -> Element {
         get {
-            check(index >= 0 && index < count, "a place in the heap lies inside it")
+            check(index >= 0 && index < count, "a heap index is within bounds")
             return pages[index / ExpiryHeap.pageElements][index % ExpiryHeap.pageElements]
         }
         set {
-            check(index >= 0 && index < count, "a place in the heap lies inside it")
+            check(index >= 0 && index < count, "a heap index is within bounds")
             pages[index / ExpiryHeap.pageElements][index % ExpiryHeap.pageElements] = newValue
         }
     }
@@ -94,8 +94,8 @@ final class ExpiryHeap {
     /// Updates the pointer to a key that was reallocated with the same expiry time.
     func moved(to entry: StoredKey) {
         let index = entry.heapIndex
-        check(index >= 0 && index < count, "an entry with a deadline has a place in the heap")
-        check(self[index].deadline == entry.deadlineField, "the heap knows the deadline of its entries")
+        check(index >= 0 && index < count, "a key with an expiry time is in the expiry heap")
+        check(self[index].deadline == entry.deadlineField, "a heap element has its key's expiry time")
         self[index].entry = entry
     }
 
@@ -116,8 +116,8 @@ final class ExpiryHeap {
 
     private func position(of entry: StoredKey) -> Int {
         let index = entry.heapIndex
-        check(index >= 0 && index < count, "an entry with a deadline has a place in the heap")
-        check(self[index].entry.pointer == entry.pointer, "an entry's place in the heap holds that entry")
+        check(index >= 0 && index < count, "a key with an expiry time is in the expiry heap")
+        check(self[index].entry.pointer == entry.pointer, "a key's heap index refers to that key")
         return index
     }
 
@@ -166,8 +166,8 @@ final class ExpiryHeap {
     func checkInvariants() {
         for index in 0..<count {
             let element = self[index]
-            check(element.entry.heapIndex == index, "an entry knows its place in the heap")
-            check(element.entry.deadlineField == element.deadline, "the heap knows the deadline of its entries")
+            check(element.entry.heapIndex == index, "a key stores its current heap index")
+            check(element.entry.deadlineField == element.deadline, "a heap element has its key's expiry time")
             check(index == 0 || !precedes(element, self[(index - 1) / 4]), "a parent expires no later than its children")
         }
     }

@@ -48,9 +48,9 @@ extension Keyspace {
 
     /// Removes a hash from the index before it is deleted or overwritten.
     func forgetFieldDeadlines(_ entry: StoredKey) {
-        check(entry.hasFieldDeadlines, "only a hash with deadlines is in their order")
+        check(entry.hasFieldDeadlines, "only a hash with field TTLs is in the field expiry index")
         let removed = fieldDeadlines?.remove(entry.key, seed: seed) ?? false
-        check(removed, "a hash with deadlines is in their order")
+        check(removed, "every hash with field TTLs is in the field expiry index")
     }
 
     /// Checks the index against the keys; for tests.
@@ -61,13 +61,13 @@ extension Keyspace {
                 guard let entry = subtable.entry(at: index) else { continue }
                 let soonest =
                     entry.type == .hash ? unsafeDowncast(entry.collection, to: HashValue.self).soonestFieldDeadline : nil
-                check(entry.hasFieldDeadlines == (soonest != nil), "an entry knows whether its fields have deadlines")
+                check(entry.hasFieldDeadlines == (soonest != nil), "a key's flag matches whether its fields have TTLs")
                 guard let soonest else { continue }
                 hashes += 1
                 let known = fieldDeadlines?.score(of: entry.key, seed: seed)
-                check(known == Double(soonest), "the soonest deadline of a hash's fields is known")
+                check(known == Double(soonest), "the index has the earliest field expiry time of each hash")
             }
         }
-        check(hashes == fieldDeadlines?.count ?? 0, "the order of field deadlines has no other keys")
+        check(hashes == fieldDeadlines?.count ?? 0, "the field expiry index has no stale keys")
     }
 }

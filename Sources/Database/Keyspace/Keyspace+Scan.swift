@@ -100,7 +100,7 @@ extension Keyspace {
                     }
                 } while cursor != 0 && left >= 0
             }
-            check(left < 0, "there are as many keys as are passed over")
+            check(left < 0, "the chosen rank is below the key count")
             if let chosen, isAlive(chosen) { return chosen }
         }
         var alive: StoredKey?

@@ -15,7 +15,7 @@ extension Keyspace {
         guard let entry = location.subtable.entry(at: slot) else {
             unreachable("only a filled slot is emptied")
         }
-        check(count > 0, "a keyspace with an entry counts it")
+        check(count > 0, "the key count is positive before a removal")
         if entry.hasDeadline { heap.remove(entry) }
         if entry.hasFieldDeadlines { forgetFieldDeadlines(entry) }
         location.subtable.remove(at: slot)
@@ -55,7 +55,7 @@ extension Keyspace {
     private func split(at hash: UInt64) {
         let old = locate(hash).subtable
         let depth = old.depth
-        check(depth < Keyspace.depthMax, "keys' hashes differ in their first bits")
+        check(depth < Keyspace.depthMax, "key hashes differ within the maximum directory depth")
         if depth == directoryDepth { doubleDirectory() }
         let halves = [Subtable.allocate(depth: depth + 1), Subtable.allocate(depth: depth + 1)]
         let span = 1 << (directoryDepth - depth)
@@ -189,18 +189,18 @@ extension Keyspace {
                 lastTag = tag
                 check(tag == Subtable.tag(hashOf(entry.key), depth: subtable.depth), "a slot's tag is its key's")
                 for between in Subtable.home(tag)..<max(index, Subtable.home(tag)) {
-                    check(subtable.entry(at: between) != nil, "no gap lies between a slot and its home")
+                    check(subtable.entry(at: between) != nil, "no empty slot is between an entry and its home slot")
                 }
                 if entry.hasDeadline { deadlines += 1 }
                 bytes += StoredKey.allocatedBytes(entry.byteCount)
                 if !entry.isString { bytes += entry.collectionBytes }
             }
-            check(inSubtable == subtable.count, "a subtable counts its entries")
+            check(inSubtable == subtable.count, "a subtable's count matches its entries")
             entries += inSubtable
         }
-        check(entries == count && deadlines == heap.count, "the keyspace counts its keys and deadlines")
-        check(depths == subtablesOfDepth, "the keyspace counts its subtables")
-        check(bytes == entryBytes, "the keyspace accounts for its memory")
+        check(entries == count && deadlines == heap.count, "the key count and the expiry heap's size match the table")
+        check(depths == subtablesOfDepth, "the subtable counts match the directory")
+        check(bytes == entryBytes, "the accounted memory matches the keyspace's contents")
         heap.checkInvariants()
         checkFieldDeadlines()
     }

@@ -234,7 +234,7 @@ extension Keyspace {
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
-        check(slot >= 0, "only a key that is there is moved")
+        check(slot >= 0, "only an existing key is moved")
         let isHeld = preserve(location.subtable.entry(at: slot))
         let entry = detach(location, slot: slot, hash: hash)
         other.remove(destination)
@@ -273,7 +273,7 @@ extension Keyspace {
 
     /// Notes a change to a stream's consumer groups. They are not part of the key's content, so WATCH is not triggered.
     func changedAside(_ entry: StoredKey, _ value: CollectionValue, stamp: ChangeStamp) {
-        check(entry.type == .stream, "only streams have something aside of their content")
+        check(entry.type == .stream, "only streams have metadata outside their content")
         if entry.version <= recordedVersion { records.changed(entry, in: self) }
         let stream = unsafeDowncast(value, to: StreamValue.self)
         stream.asideVersion = stamp.version
@@ -332,7 +332,7 @@ extension Keyspace {
         _ entry: StoredKey, _ location: Location, _ slot: Int, _ hash: UInt64, deadline: Int64?, _ stamp: ChangeStamp,
         isOldHeld: Bool
     ) {
-        check(entry.hasDeadline == (deadline != nil), "an entry has room for a deadline exactly when it has one")
+        check(entry.hasDeadline == (deadline != nil), "a key has an expiry field if and only if it has an expiry time")
         if let deadline { entry.deadlineField = deadline }
         guard slot >= 0, let old = location.subtable.entry(at: slot) else {
             entry.version = stamp.version

@@ -22,7 +22,7 @@ struct KeyPrefetcher {
     /// Adds a key to the window, without loading its slot yet.
     @inline(__always)
     mutating func note(_ key: ByteView, in keyspace: Keyspace) {
-        check(count < KeyPrefetcher.window, "a window has its size")
+        check(count < KeyPrefetcher.window, "the prefetch window is not full")
         let location = keyspace.locate(keyspace.hashOf(key))
         slots[count] = location.subtable.slotAddress(of: location.tag)
         tags[count] = location.tag

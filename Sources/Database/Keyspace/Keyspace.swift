@@ -70,7 +70,7 @@ package final class Keyspace {
 
     static func subtable(_ word: UInt64) -> Subtable {
         guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(word & 0xFFFF_FFFF_FFFF)) else {
-            unreachable("every place of the directory has a subtable")
+            unreachable("every directory slot has a subtable")
         }
         return Subtable(pointer: pointer)
     }
@@ -116,7 +116,7 @@ package final class Keyspace {
         return max(0, (heap.deadlineSum &- now &* Int64(heap.count)) / Int64(heap.count))
     }
 
-    /// Bytes of memory, tables included. An estimate that follows what is really allocated.
+    /// Bytes of memory, tables included. An estimate that tracks the real allocations.
     package var memoryBytes: Int {
         entryBytes + tableBytes + heap.memoryBytes + (fieldDeadlines?.memoryBytes ?? 0)
     }

@@ -35,7 +35,7 @@ final class OpenValues {
         case .sortedSet: return SortedSetValue(page: .none)
         case .hash: return HashValue(page: .none)
         case .string, .stream:
-            unreachable("only a collection that can be a bare page has an object around it")
+            unreachable("only a type that supports bare pages is wrapped in an object")
         }
     }
 

@@ -103,11 +103,11 @@ import Base
     /// The expiry time. The key must have one.
     var deadlineField: Int64 {
         get {
-            check(hasDeadline, "only an entry with a deadline has the field")
+            check(hasDeadline, "only a key with an expiry time has the expiry field")
             return pointer.load(fromByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
         nonmutating set {
-            check(hasDeadline, "only an entry with a deadline has the field")
+            check(hasDeadline, "only a key with an expiry time has the expiry field")
             pointer.storeBytes(of: newValue, toByteOffset: StoredKey.headerBytes, as: Int64.self)
         }
     }

@@ -66,7 +66,7 @@ struct Subtable {
     func forEachEntry(_ body: (StoredKey) -> Void) {
         var (first, left) = (0, count)
         while left > 0 {
-            check(first + 4 <= Subtable.slots, "a subtable has the entries that it counts")
+            check(first + 4 <= Subtable.slots, "a subtable's count matches its entries")
             if base[first] | base[first + 1] | base[first + 2] | base[first + 3] != 0 {
                 for index in first..<first + 4 {
                     guard let entry = entry(at: index) else { continue }
@@ -141,7 +141,7 @@ struct Subtable {
     /// Empties slot `index` and closes the gap.
     func remove(at index: Int) {
         check(index >= 0 && index < Subtable.slots && base[index] != 0, "only a filled slot is emptied")
-        check(count > 0, "a subtable with a filled slot counts it")
+        check(count > 0, "a subtable's count is positive before a removal")
         var hole = index
         var next = index + 1
         while next < Subtable.slots, base[next] != 0, Subtable.home(base[next] >> 48) < next {

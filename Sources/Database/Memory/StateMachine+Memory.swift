@@ -3,7 +3,7 @@ import Base
 /// Applies the leader's memory decisions on every replica. Each carries the term in which it was made, because a deposed leader
 /// proposes its internal commands again, and by then its measurements are stale.
 extension StateMachine {
-    /// Bytes that count towards `maxmemory`: `usedMemory` without what is about to be freed.
+    /// Bytes that count towards `maxmemory`: `usedMemory` without the data that awaits lazy freeing.
     package var dataBytes: Int { execution.keyspaces.reduce(0) { $0 + $1.memoryBytes } }
 
     private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }

@@ -19,7 +19,7 @@ struct SubscriptionRecords: SystemTable {
             guard let code = reader.integer(UInt8.self), let kind = TopicKind(rawValue: code),
                 let client = ClientReference(&reader),
                 let name = reader.bytes(reader.remaining)
-            else { unreachable("a subscription's record can be read") }
+            else { unreachable("a stored subscription can be decoded") }
             _ = execution.subscriptions.add(kind, name, client)
         }
     }

@@ -41,7 +41,7 @@ extension StateMachine {
 
     /// Delivers a volatile message to this node's subscribers; returns the number of receivers in the whole cluster.
     package func publishVolatile(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
-        check(open == nil || isSuspended, "what is not in the log is published between two entries, or beside a suspended one")
+        check(open == nil || isSuspended, "a volatile message is published between entries, or while one is suspended")
         return execution.subscriptions.count == 0 ? 0 : execution.deliver(channel, message, isShard: isShard)
     }
 }
@@ -50,7 +50,7 @@ extension StateMachine {
     /// Sends a message to one local client, once for each of its subscriptions that matches the channel. A node uses this for
     /// messages whose content differs per client.
     package func tell(_ client: ClientReference, _ channel: StaticString, _ message: ByteView) {
-        check(open == nil || isSuspended, "what is not in the log is told between two entries, or beside a suspended one")
+        check(open == nil || isSuspended, "a local message is sent between entries, or while one is suspended")
         let (channel, deliveries) = (ByteView(channel), execution.deliveries)
         if execution.subscriptions.find(.channel, channel)?.has(client) == true {
             deliveries.send(to: client) { $0.message("message", channel, message) }

@@ -31,7 +31,7 @@ struct IntsetReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0, "only an element that is left is read")
+        check(remaining > 0, "no element is read past the end of an intset")
         remaining -= 1
         index += 1
         return PackedElement(integer: value(index - 1))

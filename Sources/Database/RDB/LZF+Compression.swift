@@ -57,7 +57,7 @@ extension LZF {
         }
         if target - start <= limit { appendLiterals(bytes + literals, count - literals, readable: count - literals, to: &target) }
         let written = target - start
-        check(written <= room.count, "what is written has room")
+        check(written <= room.count, "the compressed output fits the reserved space")
         if written > limit { return false }
         output.commit(written)
         return true

@@ -8,7 +8,7 @@ enum LZF {
     /// Decompresses `input` into `output`, which must be empty. Returns false if the input is corrupt or does not produce exactly
     /// `expected` bytes; the output is then unusable.
     static func decompress(_ input: ByteView, expected: Int, into output: ByteBuffer) -> Bool {
-        check(output.isEmpty, "a string is unfolded into an empty buffer")
+        check(output.isEmpty, "a string is decompressed into an empty buffer")
         if expected <= 0 || expected > input.count.multipliedReportingOverflow(by: expansionMax).partialValue { return false }
         let room = output.reserve(expected)
         guard let base = room.baseAddress else { return false }

@@ -103,7 +103,7 @@ struct ListpackReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0 && offset < view.count - 1, "only an element that is left is read")
+        check(remaining > 0 && offset < view.count - 1, "no element is read past the end of an intset")
         remaining -= 1
         let entry = view.start + offset
         let body = PackedEntry.bodyBytes(entry)

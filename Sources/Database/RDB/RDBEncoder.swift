@@ -145,7 +145,7 @@ extension ListValue {
         var index = 0
         while index < count {
             let (leaf, inside) = CountedTree(root: page).locate(index)
-            check(inside == 0, "a step from chunk to chunk meets the first element")
+            check(inside == 0, "advancing by a whole chunk lands on a chunk's first element")
             body(PackedList(page: leaf))
             index += leaf.count
         }

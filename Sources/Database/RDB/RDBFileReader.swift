@@ -44,7 +44,7 @@ package enum RDBFileError: Error, Equatable, Sendable {
 
 /// Iterates over an RDB file. It returns values undecoded, and checks only their lengths.
 package struct RDBFileReader {
-    /// A key with what is known of it.
+    /// A key with its attributes.
     package struct Key {
         /// Valid until the next record is read.
         package var name: ByteView

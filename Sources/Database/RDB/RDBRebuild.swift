@@ -88,7 +88,7 @@ package enum RDBRebuild {
                 writeDeadlines(hash, key: key, to: writer, commandWritten)
             case let stream as StreamValue: write(stream, key: key, to: writer, commandWritten)
             default:
-                unreachable("only values that can be rebuilt are")
+                unreachable("the value's type can be rebuilt from commands")
             }
         }
     }

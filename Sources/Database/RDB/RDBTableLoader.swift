@@ -43,7 +43,7 @@ struct RDBTableLoader {
             table.root.release()
             throw error
         }
-        check(table.count == count, "a table has all that was read")
+        check(table.count == count, "the table has every member that was read")
         return (table.root, bytes)
     }
 

@@ -8,7 +8,7 @@ struct ZiplistReader: PackedReader {
     private var offset = headerBytes
     private(set) var remaining = 0
 
-    /// An entry as it lies in the bytes.
+    /// A decoded entry.
     private struct Entry {
         var encoding: UInt8
         var data: Int
@@ -78,9 +78,9 @@ struct ZiplistReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0, "only an element that is left is read")
+        check(remaining > 0, "no element is read past the end of an intset")
         guard let entry = ZiplistReader.entry(view, at: offset, limit: view.count - 1) else {
-            unreachable("the entries of a checked ziplist are sound")
+            unreachable("the entries of a validated ziplist can be decoded")
         }
         remaining -= 1
         offset = entry.end

@@ -47,9 +47,9 @@ struct ZipmapReader: PackedReader {
     }
 
     mutating func next() -> PackedElement {
-        check(remaining > 0, "only an element that is left is read")
+        check(remaining > 0, "no element is read past the end of an intset")
         guard let item = ZipmapReader.item(view, at: offset, isField: isField) else {
-            unreachable("the pairs of a checked zipmap are sound")
+            unreachable("the pairs of a validated zipmap can be decoded")
         }
         remaining -= 1
         offset = item.next

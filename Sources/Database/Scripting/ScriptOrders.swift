@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-/// Replicated decisions ("orders") to continue or kill a script that every node is running (docs/internals/scripting.md).
+/// Replicated decisions to continue or kill a script that every node is running (docs/internals/scripting.md).
 ///
-/// After each instruction quota ("stretch"), the script pauses until an order appears in a later log entry. So no node runs
+/// After each instruction quota, the script pauses until a decision appears in a later log entry. So no node runs
 /// further than the log allows, and all nodes kill the script at the same instruction. Before cluster version 3, scripts run up
 /// to their limit.
 package struct ScriptOrders {
@@ -13,27 +13,27 @@ package struct ScriptOrders {
         case end
     }
 
-    /// The effect of the orders received so far.
+    /// The effect of the decisions received so far.
     package enum Outcome {
         case goesOn, ends, waits
     }
 
-    /// The instructions per quota. Nil if no orders will come; scripts then run up to their limit.
+    /// The instructions per quota. Nil if no decisions will come; scripts then run up to their limit.
     var stretch: Int?
     /// The running script's number within its entry.
     private(set) var script: UInt64 = 0
     /// How many quotas it may use.
     private(set) var stretches: UInt64 = 1
-    /// How many instructions it may use; unlimited if it takes no orders.
+    /// How many instructions it may use; unlimited if it needs no decisions.
     package private(set) var allowed = Int.max
-    /// Whether it has used them up and waits for an order.
+    /// Whether it has used them up and waits for a decision.
     package var isAwaited = false
     /// The most recently killed scripts. Not replicated.
     private(set) var ended: [StateMachine.ScriptInLog] = []
     private static let endedMax = 16
-    /// Unprocessed orders for the current entry, in log order.
+    /// Unprocessed decisions for the current entry, in log order.
     private var heard: [(script: UInt64, order: Order)] = []
-    /// The last entry that was searched for orders.
+    /// The last entry that was searched for decisions.
     var heardThrough = LogIndex.zero
 
     mutating func entryBegins(_ index: LogIndex) {
@@ -65,9 +65,10 @@ package struct ScriptOrders {
 
     mutating func hear(_ order: Order, to script: UInt64) { heard.append((script, order)) }
 
-    /// Processes orders until the running script can continue or must end. A script that has written ignores an order to end.
+    /// Processes decisions until the running script can continue or must end. A script that has written ignores a decision to end
+    /// it.
     package mutating func follow(used: Int, hasWritten: Bool, entry: LogIndex) -> Outcome {
-        check(isAwaited, "who stands at the end of a stretch looks for orders")
+        check(isAwaited, "decisions are processed only when the script has used up its quota")
         while let (number, order) = heard.first, number <= script {
             heard.removeFirst()
             if number < script { continue }
@@ -97,19 +98,20 @@ extension StateMachine {
         package let number: UInt64
     }
 
-    /// Makes logged scripts pause for an order (`hearOrders`) after each `stretch` instructions. Must be the same on every node.
+    /// Makes logged scripts pause for a decision (`hearOrders`) after each `stretch` instructions. Must be the same on every
+    /// node.
     package func awaitOrders(afterEach stretch: Int) {
-        check(stretch > 0 && !isSuspended, "scripts get orders from their beginning on")
+        check(stretch > 0 && !isSuspended, "the quota is positive, and is set while no script is suspended")
         execution.scriptOrders.stretch = stretch
     }
 
-    /// Lets scripts run up to their limit, when no more orders will come.
+    /// Lets scripts run up to their limit, when no more decisions will come.
     package func dispenseWithOrders() { execution.scriptOrders.dispense() }
 
-    /// Whether the running script is paused until an order arrives.
+    /// Whether the running script is paused until a decision arrives.
     package var awaitsOrder: Bool { isSuspended && open != nil && execution.scriptOrders.isAwaited }
 
-    /// Whether an order killed this script. Only recent scripts are remembered.
+    /// Whether a decision killed this script. Only recent scripts are remembered.
     package func hasEnded(_ script: ScriptInLog) -> Bool { execution.scriptOrders.ended.contains(script) }
 
     /// The suspended script, if it is in the log.
@@ -118,7 +120,7 @@ extension StateMachine {
         return ScriptInLog(entry: open.index, number: execution.scriptOrders.script)
     }
 
-    /// Whether the running script is subject to orders.
+    /// Whether the running script is subject to decisions.
     package var scriptTakesOrders: Bool { execution.scriptOrders.allowed < .max }
 
     /// Whether the suspended script has called a command that may write.
@@ -134,15 +136,15 @@ extension StateMachine {
         return max(orders.stretches + 1, UInt64(instructions.used / stretch) + 2)
     }
 
-    /// The last entry that was searched for orders for the current entry.
+    /// The last entry that was searched for decisions for the current entry.
     package var ordersHeardThrough: LogIndex {
         get { execution.scriptOrders.heardThrough }
         set { execution.scriptOrders.heardThrough = newValue }
     }
 
-    /// Searches a later entry for orders for the current entry. Pass later entries in log order, each once.
+    /// Searches a later entry for decisions about the current entry. Pass later entries in log order, each once.
     package func hearOrders(in payload: ByteView) {
-        guard let open else { unreachable("there are orders to an entry that is at work") }
+        guard let open else { unreachable("script decisions are searched for only while an entry is being applied") }
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
         let words = Arguments()

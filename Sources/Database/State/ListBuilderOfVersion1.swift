@@ -54,7 +54,7 @@ final class ListBuilderOfVersion1: ListBuilder {
                 root = ended.page
                 return true
             }
-            check(node.count == 0, "the way to the first element takes the first child everywhere")
+            check(node.count == 0, "the path to the first element takes the first child at every level")
             nodes.append((add(ended.page, to: node), left))
         }
         return false

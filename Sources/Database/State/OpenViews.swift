@@ -33,16 +33,16 @@ final class OpenViews {
     func add(_ record: StateView) {
         check(
             list.count < OpenViews.recordsMax && announced.isEmpty,
-            "a bounded number of records is open, begun between commands")
+            "a view opens between commands, and within the limit on open views")
         list.append(Unmanaged.passUnretained(record))
         for keyspace in record.keyspaces { keyspace.recordedVersion = max(keyspace.recordedVersion, record.version) }
     }
 
     func remove(_ record: StateView) {
-        check(announced.isEmpty, "a record ends between commands")
+        check(announced.isEmpty, "a view closes between commands")
         let count = list.count
         list.removeAll { $0.toOpaque() == Unmanaged.passUnretained(record).toOpaque() }
-        check(list.count == count - 1, "a record is open until its end")
+        check(list.count == count - 1, "only an open view is closed")
         for keyspace in record.keyspaces {
             keyspace.recordedVersion =
                 list.reduce(0) { max($0, $1._withUnsafeGuaranteedRef { $0.version }) }
@@ -62,7 +62,7 @@ final class OpenViews {
     @inline(never)
     func changed(_ entry: StoredKey, in keyspace: Keyspace) {
         if handOutAnnounced(entry, in: keyspace) { return }
-        check(!isNeeded(entry, of: keyspace), "a change in place of what a record needs is announced")
+        check(!isNeeded(entry, of: keyspace), "an in-place change to a value that a view needs is announced first")
     }
 
     /// Gives the views a key that is about to be changed or deleted. Returns true if they took ownership of its allocation.
@@ -121,7 +121,7 @@ final class OpenViews {
 
     /// Gives a flushed database's table to the views that have not finished scanning it.
     func takeOver(_ table: DroppedTable, of keyspace: Keyspace) {
-        check(announced.isEmpty, "a command that drops a database opens nothing in it")
+        check(announced.isEmpty, "a command that flushes a database has no announced change in it")
         for record in list {
             record._withUnsafeGuaranteedRef {
                 if !$0.takeOver(table, of: keyspace) || table.owner != nil { return }
@@ -184,7 +184,7 @@ final class PinnedString {
 
     /// Takes over the allocation.
     init(_ entry: StoredKey) {
-        check(entry.isString, "only strings are kept whole: collections are shared by their pages")
+        check(entry.isString, "only strings are pinned: collections share their pages instead")
         self.entry = entry
     }
 

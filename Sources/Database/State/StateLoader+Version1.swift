@@ -6,7 +6,7 @@ extension StateLoader {
     ///
     /// - Parameter digest: the digest of the list if all of it was read; nil during lookahead.
     func checkEnd(of digest: Digest?, _ reader: StateReader, ahead: Int) throws(StateHalt) {
-        guard let machine else { unreachable("a list belongs to a state") }
+        guard let machine else { unreachable("a list is loaded into an existing state machine") }
         var (reader, database) = (reader, database)
         var left = zip(keys, counts).map { $0 - $1 }
         left[database] -= 1

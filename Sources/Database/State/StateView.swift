@@ -122,8 +122,8 @@ package final class StateView {
     /// - Parameter budgetBytes: roughly how many bytes to append; fewer are appended if many newer keys are skipped.
     /// - Returns: whether encoding is complete.
     package func encode(into output: ByteBuffer, budgetBytes: Int) -> Bool {
-        check(isOpen || isComplete, "a record that was cancelled is not encoded")
-        check(budgetBytes > 0, "a step of a record has a budget")
+        check(isOpen || isComplete, "a cancelled view is not encoded")
+        check(budgetBytes > 0, "an encoding step has a positive budget")
         var left = budgetBytes
         while !isComplete && left > 0 {
             let before = output.count
@@ -144,7 +144,7 @@ package final class StateView {
         fill(output, limit: output.count + bytes, visitsMax: bytes / StateView.visitBytes + 1)
         let count = output.count - start - StateFormat.blockHeaderBytes
         if count == 0 { return output.truncate(to: start) }
-        check(count <= StateFormat.blockBytesMax, "a block is not longer than who loads it allows")
+        check(count <= StateFormat.blockBytesMax, "a block is within the loader's size limit")
         output.overwrite(at: start, integer: UInt32(count))
         let hash = StateFormat.hash(output.view.slice(start + StateFormat.blockHeaderBytes, count), number: blocks)
         output.append(integer: hash)
@@ -212,7 +212,7 @@ package final class StateView {
     private func end(_ output: ByteBuffer) {
         var whole = head
         for (number, source) in sources.enumerated() {
-            check(source.keysDone == source.keys, "a record has every key once")
+            check(source.keysDone == source.keys, "a view encodes every key exactly once")
             // As in `StateMachine.digest`.
             if number == Execution.databases && source.keys == 0 { continue }
             var sum = source.digest
@@ -250,7 +250,7 @@ package final class StateView {
         if entry.version > version { return false }
         let number = numberOf[keyspace.identity]
         if number < database || number == database && (isAtEnd || hash < bound) { return false }
-        check(sources[number].dropped == nil, "what a flush left behind is older than what came after it")
+        check(sources[number].dropped == nil, "a view needs no live key of a database that was flushed")
         return isOld(entry)
     }
 

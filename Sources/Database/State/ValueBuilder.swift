@@ -16,12 +16,12 @@ class ValueBuilder {
 
     /// Reads one part and keeps it. True when the value is complete.
     func step(_ reader: inout StateReader) throws(StateHalt) -> Bool {
-        unreachable("a builder reads parts")
+        unreachable("a builder subclass overrides reading")
     }
 
     /// Returns the completed value. Call it once.
     func finish() -> CollectionValue {
-        unreachable("a builder makes a value")
+        unreachable("a builder subclass overrides finishing")
     }
 
     /// A builder for a value of this type and form.

@@ -143,7 +143,7 @@ struct ValueEncoder {
     /// Writes the nodes that begin with the next chunk, and the chunk's header.
     private mutating func beginChunk(of list: ListValue, _ output: ByteBuffer) {
         let (path, inside) = CountedTree(root: list.page).path(to: rank)
-        check(inside == 0, "a step from chunk to chunk meets the first element")
+        check(inside == 0, "advancing by a whole chunk lands on a chunk's first element")
         var level = path.depth
         while level > 0, path[level - 1].index == 0 { level -= 1 }
         // These are the nodes below the last one whose path step is not its first child. The first chunk includes the root.

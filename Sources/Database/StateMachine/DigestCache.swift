@@ -29,7 +29,7 @@ package final class DigestCache {
 
     /// The same as `machine.digest()`.
     package func digest() -> Digest {
-        check(machine.open == nil, "the state has a digest between two entries")
+        check(machine.open == nil, "the digest is computed between entries")
         var digest = machine.headDigest
         for keyspace in machine.execution.databases {
             digest.append(keyspace.count == 0 ? empty : keyspace.digest(withVersions: true, cache: self))

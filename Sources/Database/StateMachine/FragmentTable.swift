@@ -17,7 +17,7 @@ struct FragmentTable {
         var digest = Digest()
 
         fileprivate mutating func append(_ piece: ByteView) {
-            check(bytes.count == count && count + piece.count <= total, "a command's pieces are no longer than the command")
+            check(bytes.count == count && count + piece.count <= total, "a command's fragments don't exceed its declared size")
             bytes.append(piece)
             count += piece.count
             digest.append(Digest(piece, seed: 0))

@@ -24,7 +24,7 @@ struct SessionTable {
     /// Starts a session for a node's new incarnation, replacing its previous session.
     mutating func begin(_ node: NodeID, _ incarnation: Incarnation) {
         for index in sessions.indices where sessions[index].node == node {
-            check(sessions[index].incarnation < incarnation, "a node's runs are counted up")
+            check(sessions[index].incarnation < incarnation, "a node's incarnation only increases")
             sessions[index] = Session(node: node, incarnation: incarnation, lastApplied: 0)
             return
         }
@@ -35,7 +35,7 @@ struct SessionTable {
     /// Marks the node's items up to `number` as applied.
     mutating func applied(_ node: NodeID, upTo number: UInt64) {
         for index in sessions.indices where sessions[index].node == node {
-            check(sessions[index].lastApplied <= number, "the last number applied does not go back")
+            check(sessions[index].lastApplied <= number, "a session's last applied number never decreases")
             sessions[index].lastApplied = number
             return
         }

@@ -25,7 +25,7 @@ extension StateMachine {
     /// The digest of everything that is replicated. Replicas that have applied the same entries have the same digest. Takes
     /// time in proportion to the data.
     package func digest() -> Digest {
-        check(open == nil, "the state has a digest between two entries")
+        check(open == nil, "the digest is computed between entries")
         var digest = headDigest
         for keyspace in execution.databases { digest.append(keyspace.digest(withVersions: true)) }
         if execution.system.count > 0 { digest.append(execution.system.digest(withVersions: true)) }

@@ -5,7 +5,7 @@ extension StateMachine {
     /// Calls `body` for every key of a database in hash order, including expired keys that are not yet removed. A `StoredKey` is
     /// valid until the state changes.
     package func forEachEntry(_ database: Int, _ body: (StoredKey) -> Void) {
-        check(open == nil, "nobody reads in the middle of an entry")
+        check(open == nil, "no read runs while an entry is being applied")
         execution.keyspaces[database].forEachSubtable { subtable in
             for index in 0..<Subtable.slots { if let entry = subtable.entry(at: index) { body(entry) } }
         }

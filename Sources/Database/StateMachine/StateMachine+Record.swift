@@ -11,14 +11,14 @@ extension StateMachine {
     /// Opens a view of the current state in constant time. Call it between log entries. Returns nil if `recordsMax` views are
     /// open.
     package func openView() -> StateView? {
-        check(open == nil, "a record begins between two entries")
+        check(open == nil, "a view opens between entries")
         return openViews < StateMachine.recordsMax ? StateView(self) : nil
     }
 
     /// Discards all sessions and partial commands, for restoring the state into another cluster. Otherwise the new cluster's
     /// nodes, whose incarnation numbers may be lower, would have their commands skipped as stale.
     package func resetSessions() {
-        check(open == nil && openViews == 0, "runs are forgotten between two entries, and of no state that is being recorded")
+        check(open == nil && openViews == 0, "sessions are reset between entries, with no view open")
         for session in sessions.sessions { runsOver(of: session.node, before: Incarnation(UInt64.max)) }
         sessions = SessionTable()
         pieces = FragmentTable()

@@ -19,19 +19,19 @@ extension StateMachine {
     ///   - payload: the entry's payload, at the same address as in `begin`.
     ///   - willReply: called before the script replies, if it finishes.
     package func goOn(payload: ByteView, willReply: () -> Void = {}) {
-        check(open?.reader.view.start == payload.start, "an entry stays where it is until it is applied")
+        check(open?.reader.view.start == payload.start, "a suspended entry resumes with its payload at the same address")
         execution.goOn(willReply)
     }
 
     /// Resumes the suspended read.
     package func resumeRead(willReply: () -> Void) {
-        check(open == nil && execution.isRead, "a read goes on that has begun")
+        check(open == nil && execution.isRead, "only a suspended read is resumed")
         execution.goOn(willReply)
     }
 
     /// Aborts the script of the suspended read. This is safe because no other node runs it.
     package func endReading(willReply: () -> Void) {
-        check(open == nil && execution.isRead, "a read ends that has begun")
+        check(open == nil && execution.isRead, "only a started read is ended")
         execution.endSuspended(willReply)
     }
 

@@ -109,7 +109,7 @@ package final class StateMachine {
     package func begin(payload: ByteView, index: LogIndex, term: Term) {
         check(open == nil, "one entry is applied at a time")
         check(index == appliedIndex.next, "entries are applied in order, without gaps")
-        check(term >= appliedTerm, "terms do not go back")
+        check(term >= appliedTerm, "the terms of applied entries never decrease")
         guard let header = CommandBatch.header(payload) else {
             unreachable("a committed payload has a header of a known version")
         }
@@ -235,7 +235,7 @@ package final class StateMachine {
             self.host = host
             executeTransaction(reply)
             if !execution.isSuspended { self.host = nil }
-        case .firstPiece, .piece, .lastPiece: unreachable("an item that is executed is whole")
+        case .firstPiece, .piece, .lastPiece: unreachable("only a complete item is executed, never a fragment")
         }
         if execution.isSuspended { return suspendItem() }
         if execution.isObserved { execution.settle() }
@@ -267,7 +267,7 @@ package final class StateMachine {
     /// Finishes the entry: removes expired keys and advances `appliedIndex`.
     package func end() {
         guard let entry = open else {
-            unreachable("an entry ends that has begun")
+            unreachable("only an open entry is ended")
         }
         check(!entry.itemIsOpen && entry.reader.remaining == 0, "an entry ends when all its items are done")
         removeExpired()
@@ -283,7 +283,7 @@ package final class StateMachine {
     /// Applies an entry without commands: a new leader's no-op, or a configuration change.
     package func applyEmpty(index: LogIndex, term: Term) {
         check(open == nil && index == appliedIndex.next, "entries are applied in order, without gaps")
-        check(term >= appliedTerm, "terms do not go back")
+        check(term >= appliedTerm, "the terms of applied entries never decrease")
         appliedIndex = index
         appliedTerm = term
     }
@@ -311,8 +311,8 @@ package final class StateMachine {
         _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
         user: UInt64 = 0, connection: UInt64 = 0
     ) {
-        check(open == nil && !execution.isSuspended, "nobody reads in the middle of an entry")
-        check(command.scope(of: arguments) == .read || command.runsScript, "only commands of scope read and scripts are read")
+        check(open == nil && !execution.isSuspended, "no read runs while an entry is being applied")
+        check(command.scope(of: arguments) == .read || command.runsScript, "only read commands and scripts run as reads")
         execution.now = time
         execution.observedTime = max(time, readTime)
         execution.random = RandomGenerator(seed: random)

@@ -81,7 +81,7 @@ struct ChunkedList {
 
     /// Inserts an element in front of element `index`; `index == count` appends.
     mutating func insert(_ element: PackedElement, at index: Int) {
-        check(index >= 0 && index <= count, "an element is inserted at a place that exists")
+        check(index >= 0 && index <= count, "the insertion index is within bounds")
         let (path, inside) = tree.path(to: index)
         let found = PackedList(page: path.leaf)
         // A list's initial empty chunk accepts any element, because a tree must not contain an empty chunk.

@@ -37,19 +37,19 @@ import Base
     /// The smallest key below child `index`.
     @inlinable @inline(__always)
     func key(_ index: Int) -> UInt64 {
-        check(index >= 0 && index < count, "a child is named by an index that exists")
+        check(index >= 0 && index < count, "a child index is within bounds")
         return keys.load(fromByteOffset: 8 * index, as: UInt64.self)
     }
 
     @inlinable @inline(__always)
     func child(_ index: Int) -> Page {
-        check(index >= 0 && index < count, "a child is named by an index that exists")
+        check(index >= 0 && index < count, "a child index is within bounds")
         return Page(start: children.load(fromByteOffset: 8 * index, as: UnsafeMutableRawPointer.self))
     }
 
     @inlinable @inline(__always)
     func count(_ index: Int) -> Int {
-        check(index >= 0 && index < count, "a child is named by an index that exists")
+        check(index >= 0 && index < count, "a child index is within bounds")
         return counts.load(fromByteOffset: 8 * index, as: Int.self)
     }
 
@@ -60,7 +60,7 @@ import Base
     /// Replaces or updates child `index`. The caller handles reference counts.
     @inline(__always)
     func set(_ index: Int, child: Page, key: UInt64, count elements: Int) {
-        check(index >= 0 && index < count, "a child is named by an index that exists")
+        check(index >= 0 && index < count, "a child index is within bounds")
         total += elements - counts.load(fromByteOffset: 8 * index, as: Int.self)
         keys.storeBytes(of: key, toByteOffset: 8 * index, as: UInt64.self)
         children.storeBytes(of: child.start, toByteOffset: 8 * index, as: UnsafeMutableRawPointer.self)
@@ -70,7 +70,7 @@ import Base
     /// Updates the address of child `index`.
     @inline(__always)
     func setChild(_ index: Int, _ child: Page) {
-        check(index >= 0 && index < count, "a child is named by an index that exists")
+        check(index >= 0 && index < count, "a child index is within bounds")
         children.storeBytes(of: child.start, toByteOffset: 8 * index, as: UnsafeMutableRawPointer.self)
     }
 
@@ -130,7 +130,7 @@ import Base
     /// Appends children of `other` without changing their reference counts.
     func take(from other: CountedNode, _ range: Range<Int>) {
         let start = count
-        check(start + range.count <= room, "a node has room for the children it takes")
+        check(start + range.count <= room, "the copied children fit the node's capacity")
         (keys + 8 * start).copyMemory(from: other.keys + 8 * range.lowerBound, byteCount: 8 * range.count)
         (children + 8 * start).copyMemory(from: other.children + 8 * range.lowerBound, byteCount: 8 * range.count)
         (counts + 8 * start).copyMemory(from: other.counts + 8 * range.lowerBound, byteCount: 8 * range.count)
@@ -143,7 +143,7 @@ import Base
     /// Inserts a child and takes over its reference. Returns the node, which moves if it has to grow. The node must not be
     /// shared.
     func inserting(_ child: Page, key: UInt64, count elements: Int, at index: Int) -> CountedNode {
-        check(index >= 0 && index <= count && page.isUnique, "a child is inserted at a place that exists, by the only owner")
+        check(index >= 0 && index <= count && page.isUnique, "a child is inserted at a valid index of an unshared node")
         var node = self
         if count == room {
             node = CountedNode(level: page.level, room: count + max(4, count / 4))

@@ -35,7 +35,7 @@ struct TreePath {
     init(root: Page, _ way: CompactTreePath) {
         self.init(root: root)
         for level in 0..<way.depth { descend(way[level]) }
-        check(leaf.isSame(way.leaf), "a way leads to its leaf")
+        check(leaf.isSame(way.leaf), "a tree path leads to its leaf")
     }
 
     @inline(__always) subscript(level: Int) -> Step { steps[level] }
@@ -136,7 +136,7 @@ struct TreePath {
     /// and it needs no merge or split.
     @inline(__always)
     mutating func commit(_ way: CompactTreePath, leaf: Page, change: Int) {
-        check(!way.isShared, "only what nobody else has is changed in place")
+        check(!way.isShared, "only unshared pages are changed in place")
         if way.depth == 0 {
             root = leaf
             return
@@ -148,7 +148,7 @@ struct TreePath {
             node.add(change, below: index)
             level += 1
             if level == way.depth {
-                check(node.key(index) == CountedTree.firstKey(leaf), "the first element stays what it was")
+                check(node.key(index) == CountedTree.firstKey(leaf), "the leaf's first element is unchanged")
                 return node.setChild(index, leaf)
             }
             node = CountedNode(page: node.child(index))
@@ -356,12 +356,12 @@ struct TreePath {
         for index in 0..<node.count {
             let child = node.child(index)
             check(height(child) + 1 == page.level, "all leaves have the same depth")
-            check(node.count(index) == total(child), "a node knows the count below each child")
-            check(node.key(index) == firstKey(child), "a node knows the smallest key below each child")
+            check(node.count(index) == total(child), "a node's count for each child matches that subtree")
+            check(node.key(index) == firstKey(child), "a node's key for each child is that subtree's smallest")
             check(index == 0 || node.key(index - 1) <= node.key(index), "keys of children ascend")
             sum += node.count(index)
             checkPage(child, isRoot: false, checkLeaf)
         }
-        check(sum == node.total, "a node knows the count below it")
+        check(sum == node.total, "a node's total matches its subtree")
     }
 }

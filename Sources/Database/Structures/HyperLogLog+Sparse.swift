@@ -62,7 +62,7 @@ private struct SparseReplacement {
 
     /// Replaces the opcode of `old` bytes at `place`.
     func replace(_ old: Int, at place: Int, of target: inout [UInt8]) {
-        check(place >= 0 && place + old <= target.count && count > 0, "what is replaced is there")
+        check(place >= 0 && place + old <= target.count && count > 0, "the replaced opcodes are within the string")
         let rest = target.count - place - old
         for _ in 0..<max(0, count - old) { target.append(0) }
         let bytes = bytes
@@ -139,7 +139,7 @@ extension HyperLogLog {
     /// A register's value in the sparse form, and where a later search for it can start; nil if the bytes before it are corrupt.
     /// A cheaper, read-only `find`, because most added elements change nothing.
     package static func search(_ bytes: ByteView, _ register: Int) -> (value: UInt8, start: SparsePlace)? {
-        check(register >= 0 && register < registers, "a register is named by its number")
+        check(register >= 0 && register < registers, "a register index is within bounds")
         // Go back as far as `find` does for its restart position.
         guard let start = covering(bytes, max(0, register - 2 * SparseOpcode.valuesMax), from: .first),
             let found = covering(bytes, register, from: start), let opcode = SparseOpcode(bytes, at: found.place)
@@ -173,7 +173,7 @@ extension HyperLogLog {
 
     @inline(__always)
     private static func find(_ bytes: ByteView, _ register: Int, from start: SparsePlace) -> Found? {
-        check(register >= 0 && register < registers && start.place >= headerBytes, "a register is named by its number")
+        check(register >= 0 && register < registers && start.place >= headerBytes, "a register index is within bounds")
         var (start, place, previous, first) = (start, start.place, start.place, start.register)
         let end = bytes.count
         while place < end {

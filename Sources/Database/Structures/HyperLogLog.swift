@@ -147,7 +147,7 @@ import Base
             withUnsafeTemporaryAllocation(of: Int32.self, capacity: 256) { space in
                 space.initialize(repeating: 0)
                 guard let start = space.baseAddress else {
-                    unreachable("a histogram has room")
+                    unreachable("the histogram's buffer is allocated")
                 }
                 return body(Histogram(counts: start))
             }

@@ -31,7 +31,7 @@ import Base
     /// Bytes of one integer.
     @inlinable @inline(__always) var width: Int { Int(page.level) }
 
-    /// The integers as they lie in memory (the body of Redis's intset format).
+    /// The integers as stored in memory (the body of Redis's intset format).
     var bytes: ByteView { ByteView(start: UnsafeRawPointer(page.start) + IntegerSet.dataOffset, count: count * width) }
 
     /// The integer with this index in ascending order.

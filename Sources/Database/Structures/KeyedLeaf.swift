@@ -60,7 +60,7 @@ struct KeyedElement {
 
     @inlinable @inline(__always)
     func slot(_ index: Int) -> UnsafeMutableRawPointer {
-        check(index >= 0 && index < count, "a slot is named by an index that exists")
+        check(index >= 0 && index < count, "a slot index is within bounds")
         return page.start + (KeyedLeaf.slotsOffset + index * KeyedLeaf.slotBytes)
     }
 
@@ -71,7 +71,7 @@ struct KeyedElement {
     @inlinable @inline(__always)
     func entry(_ index: Int) -> UnsafeMutableRawPointer {
         let distance = Int(slot(index).loadUnaligned(fromByteOffset: 8, as: UInt16.self))
-        check(distance > 0 && distance <= heapBytes, "an entry lies among the entries")
+        check(distance > 0 && distance <= heapBytes, "an entry's offset is within the leaf's entry area")
         return page.start + (page.capacity - distance)
     }
 
@@ -191,7 +191,7 @@ struct KeyedElement {
 
     /// Inserts an entry at `index`, which must be its place in the order.
     mutating func insert(at index: Int, key: UInt64, member: KeyedElement, value: ByteView, inlineMax: Int) {
-        check(index >= 0 && index <= count, "an entry is inserted at a place that exists")
+        check(index >= 0 && index <= count, "the insertion index is within bounds")
         let bytes = self.bytes(of: member, value, inlineMax: inlineMax)
         reserve(bytes + KeyedLeaf.slotBytes)
         let after = count - index
@@ -259,7 +259,7 @@ struct KeyedElement {
         let bytes = self.bytes(of: member, value, inlineMax: inlineMax)
         heapBytes += bytes
         check(
-            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries do not meet")
+            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries don't overlap")
         let pointer = page.start + (page.capacity - heapBytes)
         let used = write(member, to: pointer, inlineMax: inlineMax)
         if hasValues { write(KeyedElement(value), to: pointer + used, inlineMax: inlineMax) }
@@ -308,7 +308,7 @@ struct KeyedElement {
         if page.start + (page.capacity - heapBytes) == pointer { heapBytes -= bytes } else { waste += bytes }
     }
 
-    /// Makes room for `bytes` more, in a larger page where there is none.
+    /// Makes room for `bytes` more, moving to a larger page if necessary.
     private mutating func reserve(_ bytes: Int) {
         if KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes + bytes <= page.capacity { return }
         replace(with: rebuilt(0..<count, extra: bytes))
@@ -361,14 +361,14 @@ struct KeyedElement {
             slot(start + index - range.lowerBound).storeBytes(of: UInt16(heapBytes), toByteOffset: 8, as: UInt16.self)
         }
         check(
-            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries do not meet")
+            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries don't overlap")
     }
 
     /// The fast path for a whole leaf without waste: distances from the end stay the same.
     private func copyHeap(of other: KeyedLeaf) {
         heapBytes = other.heapBytes
         check(
-            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries do not meet")
+            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries don't overlap")
         (page.start + (page.capacity - heapBytes))
             .copyMemory(from: other.page.start + (other.page.capacity - heapBytes), byteCount: heapBytes)
         if other.page.blobs == 0 { return }
@@ -392,7 +392,7 @@ struct KeyedElement {
     func _checkInvariants() {
         check(page.kind == .keyedLeaf && page.level <= 1, "a leaf lives in a page of its kind")
         check(
-            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries do not meet")
+            KeyedLeaf.slotsOffset + count * KeyedLeaf.slotBytes + heapBytes <= page.capacity, "slots and entries don't overlap")
         var bytes = 0
         var blobs = 0
         forEachBlob { _ in blobs += 1 }
@@ -404,7 +404,7 @@ struct KeyedElement {
                 || key(index - 1) == key(index) && member(index - 1).compare(member(index)) < 0
             check(ordered, "entries ascend without repetition")
         }
-        check(bytes + waste == heapBytes, "what is not an entry is waste")
+        check(bytes + waste == heapBytes, "live and wasted bytes add up to the entry area")
         check(blobs == page.blobs, "every blob is counted")
     }
 }

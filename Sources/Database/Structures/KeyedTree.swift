@@ -124,7 +124,7 @@ import Base
     /// The entry at `rank`, which must exist.
     @inline(__always)
     func entry(at rank: Int) -> (leaf: KeyedLeaf, index: Int) {
-        check(rank >= 0 && rank < count, "an entry is named by a rank that exists")
+        check(rank >= 0 && rank < count, "an entry's rank is within bounds")
         let (leaf, index) = tree.locate(rank)
         return (KeyedLeaf(page: leaf), index)
     }

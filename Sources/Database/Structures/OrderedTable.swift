@@ -47,7 +47,7 @@ import Base
     /// Number of members before `member`, which has this score.
     func rank(of member: ByteView, score: Double) -> Int {
         let (rank, isEqual) = order.rank(of: OrderedTable.key(score), member)
-        check(isEqual, "a member is where its score says")
+        check(isEqual, "a member is found at its score")
         return rank
     }
 
@@ -72,11 +72,11 @@ import Base
         if member.count > OrderedTable.inlineMax, let (leaf, place) = index.find(member) { blob = leaf.memberBlob(place) }
         blob?.retain()
         let removed = order.remove(oldKey, member)
-        check(removed, "a member is where its score says")
+        check(removed, "a member is found at its score")
         _ = order.put(newKey, KeyedElement(member, blob: blob))
         withBytes(of: newKey) { value in
             let put = index.put(member, value: value, blob: blob)
-            check(put == .replaced(valueBytes: 8), "only a member that is there is updated")
+            check(put == .replaced(valueBytes: 8), "only an existing member is updated")
         }
         blob?.release()
     }
@@ -114,7 +114,7 @@ import Base
         check(order.count == index.count, "the order and the index have the same members")
         order.forEach { leaf, place in
             let score = self.score(of: leaf.member(place))
-            check(score.map(OrderedTable.key) == leaf.key(place), "the index knows each member's score")
+            check(score.map(OrderedTable.key) == leaf.key(place), "the index has each member's current score")
             return true
         }
     }

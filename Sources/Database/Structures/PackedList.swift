@@ -59,7 +59,7 @@ import Base
     /// The position after the last element.
     @inlinable @inline(__always) var end: Int { tail }
 
-    /// The entries as they lie in memory, in the listpack entry format.
+    /// The entries as stored in memory, in the listpack entry format.
     var entries: ByteView { ByteView(start: UnsafeRawPointer(page.start) + head, count: byteCount) }
 
     // MARK: Reading
@@ -375,7 +375,7 @@ import Base
         check(forward.count == count, "the count is the number of entries")
         for expected in forward.reversed() {
             position = self.position(before: position)
-            check(position == expected, "the way back meets the entries of the way forward")
+            check(position == expected, "backward and forward iteration visit the same entries")
         }
     }
 }

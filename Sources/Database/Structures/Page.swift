@@ -47,7 +47,7 @@ import Synchronization
 
     /// A new page with one owner.
     static func allocate(_ kind: PageKind, level: UInt8 = 0, bytes: Int) -> Page {
-        check(bytes >= headerBytes && bytes <= bytesMax, "a page has room for its header and fits 32-bit offsets")
+        check(bytes >= headerBytes && bytes <= bytesMax, "a page holds at least its header and fits 32-bit offsets")
         let start = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: alignment)
         start.initializeMemory(as: Atomic<UInt32>.self, to: Atomic(1))
         start.storeBytes(of: UInt32(bytes), toByteOffset: 4, as: UInt32.self)
@@ -127,7 +127,7 @@ import Synchronization
 
     /// Frees only the page's own memory, after its references have moved to another page.
     func deallocateMoved() {
-        check(isUnique, "only the one owner moves a page's content")
+        check(isUnique, "only an unshared page's content is moved")
         start.deallocate()
     }
 

@@ -7,7 +7,7 @@ import Base
 /// after a few steps.
 @inlinable @inline(__always)
 func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride: Int) -> Int {
-    check(count >= 0 && stride >= 8, "keys have room")
+    check(count >= 0 && stride >= 8, "sorted keys have a valid count and stride")
     if count == 0 { return 0 }
     func load(_ index: Int) -> UInt64 { (start + index * stride).loadUnaligned(as: UInt64.self) }
     let first = load(0)
@@ -38,7 +38,7 @@ func countBelow(_ key: UInt64, from start: UnsafeRawPointer, count: Int, stride:
 /// Binary search for an answer between `low` and `high`.
 @usableFromInline @inline(never)
 func halved(_ key: UInt64, _ start: UnsafeRawPointer, _ stride: Int, low: Int, high: Int) -> Int {
-    check(low <= high, "a search goes on where something is left")
+    check(low <= high, "a search continues only in a non-empty range")
     var (low, high) = (low, high)
     while low < high {
         let middle = (low + high) / 2

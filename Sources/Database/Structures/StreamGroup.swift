@@ -148,7 +148,7 @@ package struct StreamGroup {
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 88, as: Int.self) }
     }
 
-    /// Bytes of memory, an estimate in constant time: the page, four trees, and what is in them.
+    /// Bytes of memory, an estimate in constant time: the page, four trees, and their contents.
     var bytes: Int { page.capacity + 4 * 128 + consumerBytes + pendingCount * StreamGroup.pendingBytes }
 
     /// The size of one entry in `pending` and one in `owned`, with their slots and an eighth of slack.
@@ -234,7 +234,7 @@ package struct StreamGroup {
         let pending = pendingCount(of: consumer)
         forEachOwned(consumer) { id in
             let removed = change(.pending) { tree in id.withSequence { tree.remove(id.milliseconds, $0) } }
-            check(removed, "what a consumer has is pending in its group")
+            check(removed, "a consumer's entries are pending in its group")
             return true
         }
         let start = tree(.owned).countBelow(consumer.number)
@@ -315,7 +315,7 @@ package struct StreamGroup {
                 change(.pending) { $0.put(id.milliseconds, KeyedElement(sequence), value: ByteView(value)) }
             }
         }
-        check((put == .inserted) == (old == nil), "what is known of a pending entry is known")
+        check((put == .inserted) == (old == nil), "a pending entry is new exactly when no old value is given")
         if old?.consumer == pending.consumer { return }
         if let old { disown(id, old.consumer) }
         let owned = id.withBytes { bytes in change(.owned) { $0.put(pending.consumer, KeyedElement(bytes)) } }
@@ -338,7 +338,7 @@ package struct StreamGroup {
     /// Removes a pending entry whose value is `old`.
     package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
-        check(removed, "only what is pending is forgotten")
+        check(removed, "only an existing pending entry is removed")
         disown(id, old.consumer)
     }
 
@@ -387,15 +387,17 @@ package struct StreamGroup {
         check(tree(.owned).count == pendingCount, "every pending entry has one consumer")
         var (bytes, owned) = (0, 0)
         forEachConsumer { name, consumer in
-            check(consumer.number < nextConsumer && consumerName(consumer.number).equals(name), "a number leads to its name")
+            check(
+                consumer.number < nextConsumer && consumerName(consumer.number).equals(name),
+                "a consumer's number maps to its name")
             bytes += StreamGroup.bytes(ofConsumer: name)
             forEachOwned(consumer) { id in
-                check(pending(id)?.consumer == consumer.number, "what a consumer has is pending for it")
+                check(pending(id)?.consumer == consumer.number, "a consumer's entries are pending for that consumer")
                 owned += 1
                 return true
             }
         }
-        check(owned == pendingCount && bytes == consumerBytes, "a group counts what it has")
+        check(owned == pendingCount && bytes == consumerBytes, "a group's counters match its contents")
     }
 }
 

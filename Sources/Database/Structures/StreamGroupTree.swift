@@ -64,7 +64,7 @@ package struct StreamGroupTree {
     /// The group of a rank in that order.
     func group(at rank: Int) -> StreamGroup {
         guard let tree, rank >= 0, rank < tree.count else {
-            unreachable("a group is named by a rank that exists")
+            unreachable("a group's rank is within bounds")
         }
         return StreamGroup(page: tree.locate(rank).leaf)
     }
@@ -118,7 +118,7 @@ package struct StreamGroupTree {
         let path = StreamGroupTree.path(tree, name)
         let found = StreamGroup(page: path.leaf)
         if !found.name.equals(name) { return nil }
-        check(path.isLeafShared, "a group that nobody else has is changed where it is")
+        check(path.isLeafShared, "an unshared group is changed in place")
         let copy = found.copied()
         self.tree?.commit(path, leaf: copy.page)
         return copy
@@ -194,7 +194,7 @@ package struct StreamGroupTree {
     /// Crashes if an invariant is violated.
     func _checkInvariants() {
         guard let tree else {
-            check(bytes == 0 && elements == 0, "without groups there is nothing")
+            check(bytes == 0 && elements == 0, "a tree without groups has a zero count and size")
             return
         }
         tree._checkInvariants { StreamGroup(page: $0)._checkInvariants() }

@@ -113,7 +113,7 @@ package struct StreamNode {
         value <= 127 ? 2 : PackedEntry.totalBytes(PackedElement(integer: Int64(value)))
     }
 
-    /// The elements as they lie in memory, from the shared fields on.
+    /// The elements as stored in memory, from the shared fields on.
     var elements: ByteView {
         ByteView(start: UnsafeRawPointer(page.start) + StreamNode.dataOffset, count: tail - StreamNode.dataOffset)
     }
@@ -132,7 +132,7 @@ package struct StreamNode {
     @inline(__always)
     private func integer(at offset: Int) -> Int64 {
         let element = PackedEntry.decode(pointer(offset))
-        check(element.isInteger, "what is not a field or a value of an entry is an integer")
+        check(element.isInteger, "an entry's header elements are integers")
         return element.integer
     }
 
@@ -175,10 +175,10 @@ package struct StreamNode {
     /// The entry that ends at `offset`, which must be after the start of the first entry.
     @inline(__always)
     func entry(before offset: Int) -> StreamEntry {
-        check(offset > entriesOffset, "an entry ends behind the beginning of the entries")
+        check(offset > entriesOffset, "an entry ends after the start of the entry area")
         var start = self.offset(before: offset)
         for _ in 0..<integer(at: start) { start = self.offset(before: start) }
-        check(start >= entriesOffset, "an entry begins where entries do, or later")
+        check(start >= entriesOffset, "an entry starts within the entry area")
         return entry(at: start)
     }
 
@@ -271,7 +271,7 @@ package struct StreamNode {
     private func put(_ element: PackedElement, at offset: inout Int) {
         let body = PackedEntry.bodyBytes(element)
         let end = offset + body + PackedEntry.backBytes(body)
-        check(end <= page.capacity, "an element has room in its node")
+        check(end <= page.capacity, "an element fits its node")
         PackedEntry.encode(element, bodyBytes: body, to: page.start + offset)
         offset = end
     }
@@ -321,7 +321,7 @@ package struct StreamNode {
         check(tail <= page.capacity && entriesOffset <= firstAlive && firstAlive < tail, "entries lie inside the page")
         var offset = StreamNode.dataOffset
         for _ in 0..<fieldCount { offset = self.offset(after: offset) }
-        check(integer(at: offset) == 0 && self.offset(after: offset) == entriesOffset, "entries begin behind the shared fields")
+        check(integer(at: offset) == 0 && self.offset(after: offset) == entriesOffset, "entries start after the shared fields")
         offset = entriesOffset
         var (alive, dead, last, first) = (0, 0, StreamID.zero, 0)
         while offset < tail {
@@ -330,15 +330,15 @@ package struct StreamNode {
             last = entry.id
             if entry.isDeleted { dead += 1 } else { alive += 1 }
             if !entry.isDeleted && first == 0 { first = offset }
-            check(self.entry(before: entry.end).offset == offset, "the way back meets the entries of the way forward")
+            check(self.entry(before: entry.end).offset == offset, "backward and forward iteration visit the same entries")
             offset = entry.end
         }
         check(offset == tail && alive == count && dead == deadCount, "a node counts its entries and tombstones")
-        check(first == firstAlive, "a node knows its first entry that is alive")
+        check(first == firstAlive, "a node's offset of its first live entry is correct")
     }
 }
 
-/// One entry of a stream, as it lies in its node; valid until the next change.
+/// One entry of a stream, as stored in its node; valid until the next change.
 package struct StreamEntry {
     let node: StreamNode
     package let id: StreamID

@@ -1,6 +1,6 @@
 import Base
 
-/// The kinds of system keys ("system records"). Raw values are part of the state file format.
+/// The kinds of system keys. Raw values are part of the state file format.
 package enum SystemKeyKind: UInt8, CaseIterable {
     /// A blocked command.
     case waiter = 1
@@ -34,7 +34,7 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case userOnceReply = 17
 }
 
-/// System keys, called "records" in the code: replicated state other than user data, such as blocked commands and subscriptions.
+/// System keys: replicated state other than user data, such as blocked commands and subscriptions.
 ///
 /// They live in an extra keyspace, after the numbered databases, that no command can reach. So they are part of every serialized
 /// state, and have digests and expiry times like other keys. In-memory indexes give fast lookups and are rebuilt when a state is

@@ -71,7 +71,7 @@ enum SystemTables {
     /// The table of a kind.
     static func of(_ kind: SystemKeyKind) -> any SystemTable.Type {
         guard let table = all.first(where: { $0.kind == kind }) else {
-            unreachable("every kind of system record has a table")
+            unreachable("every kind of system key has a table")
         }
         return table
     }
@@ -137,10 +137,10 @@ extension Execution {
     /// Removes an expired system key and notifies its table.
     func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
-        guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system record has a kind") }
+        guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system key has a known kind") }
         changes += 1
         let removed = system.remove(entry.key)
-        check(removed, "only a record that is there expires")
+        check(removed, "only an existing system key expires")
         key.withView { SystemTables.of(kind).expired($0.dropFirst(1), bytes: bytes, self) }
     }
 }
@@ -148,7 +148,7 @@ extension Execution {
 extension StateMachine {
     /// Rebuilds the indexes of the system keys after a state was loaded.
     func indexSystemRecords() {
-        check(open == nil, "indexes are made between two entries")
+        check(open == nil, "indexes are rebuilt between entries")
         for table in SystemTables.all { table.index(execution) }
     }
 

@@ -1,39 +1,39 @@
-/// By which rules a cluster carries out its log: the same on all nodes, and part of the state.
+/// The version of the rules by which a cluster applies its log. It is replicated state, so all nodes agree on it.
 ///
-/// What a release adds to the log, or changes in what entries do, has a number here. It counts from the entry on that says so
-/// (`Notice.clusterVersion`), which a leader writes when every member runs a release that knows it. So nodes are upgraded one by one, and entries from
-/// before mean for ever what they meant.
+/// A release that adds to the log format, or changes the effect of entries, adds a version. The version takes effect at a
+/// `Notice.clusterVersion` entry, which the leader proposes once every member supports it. So nodes can be upgraded one at a
+/// time, and earlier entries always keep their meaning.
 @frozen @usableFromInline
 package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable, CustomStringConvertible {
     @usableFromInline package let rawValue: UInt8
 
     @inlinable package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// Of clusters that began before there were versions, and of all in their first moment.
+    /// The initial version of every cluster, and the version of clusters that predate versioning.
     @inlinable package static var first: Self { Self(rawValue: 1) }
-    /// Scripts may call what blocks, what was popped follows SWAPDB and outlives FLUSHDB, and small corrections
+    /// Scripts may call blocking commands, pending deliveries follow SWAPDB and survive FLUSHDB, and small corrections
     /// (docs/internals/stored-formats.md).
     @inlinable package static var second: Self { Self(rawValue: 2) }
-    /// What entries bring that releases after a0aa9dd write.
+    /// The additions to the log format in the releases after a0aa9dd.
     @inlinable package static var third: Self { Self(rawValue: 3) }
     /// Memory limits and eviction, a distinct TIME for every command, and replica digest checks
     /// (docs/internals/stored-formats.md).
     @inlinable package static var fourth: Self { Self(rawValue: 4) }
-    /// The newest one that this build knows.
+    /// The newest version that this build supports.
     package static let newest = fourth
 
     @usableFromInline package var description: String { "\(rawValue)" }
 
     @inlinable package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
-    /// Written out: another module would call the generic one, unspecialized.
+    /// Implemented by hand: other modules would otherwise call the unspecialized generic version.
     @inlinable package static func >= (a: Self, b: Self) -> Bool { a.rawValue >= b.rawValue }
 }
 
 extension StateMachine {
-    /// By which rules entries are carried out.
+    /// The version of the rules by which entries are applied.
     package var clusterVersion: ClusterVersion { execution.clusterVersion }
 
-    /// An entry says that newer rules count from here on.
+    /// Applies an entry that raises the cluster version.
     func raiseVersion(to number: UInt64) {
         guard let number = UInt8(exactly: number), number > clusterVersion.rawValue else { return }
         if clusterVersion < .third && number >= ClusterVersion.third.rawValue { execution.scriptLimits.raiseDefault() }

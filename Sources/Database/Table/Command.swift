@@ -93,20 +93,20 @@ package final class Command: Sendable {
         return .read
     }
 
-    /// Whether the command may have its client wait for data. (XREAD and XREADGROUP say so with BLOCK.)
+    /// Whether the command may block its client. XREAD and XREADGROUP block only with the BLOCK option.
     package func mayWait(_ arguments: Arguments) -> Bool {
         if !flags.contains(.blocking) || definition.group != .stream { return flags.contains(.blocking) }
         return (1..<max(1, arguments.count)).contains { arguments[$0].equalsIgnoringCase("block") }
     }
 
-    /// Whether so many arguments fit the arity.
+    /// Whether this number of arguments satisfies the arity.
     @inline(__always)
     package func accepts(argumentCount count: Int) -> Bool { arity > 0 ? count == arity : count >= -arity }
 
     // MARK: keys
 
     /// Index of the first key (0: no keys), of the last (negative: from the end), and the step, as COMMAND INFO has them: the keys
-    /// that a range can tell.
+    /// that a single range can describe.
     package var keyRange: (first: Int, last: Int, step: Int) {
         var range: (first: Int, last: Int, step: Int)?
         for specification in definition.keys {
@@ -118,13 +118,13 @@ package final class Command: Sendable {
                 range = (first, last, step)
                 continue
             }
-            // Ranges that follow one another make one.
+            // Adjacent ranges are merged.
             if before.last >= 0, before.last == first - 1, step == 1, before.step == 1 { range = (before.first, last, 1) }
         }
         return range ?? (0, 0, 0)
     }
 
-    /// The indexes of the keys in a command's arguments with what is done to them; nil when the arguments make no sense.
+    /// The indexes and access flags of the keys in a command's arguments; nil if the arguments are invalid.
     package func keys(in arguments: Arguments) -> [(index: Int, flags: KeyFlags)]? {
         var indexes: [(index: Int, flags: KeyFlags)] = []
         for specification in definition.keys {
@@ -149,7 +149,7 @@ package final class Command: Sendable {
         return flags
     }
 
-    /// What Redis adds to the categories that are written down.
+    /// Adds the ACL categories that Redis derives from the flags.
     private static func categories(_ definition: CommandDefinition) -> CommandCategories {
         var categories = definition.categories
         let flags = definition.flags

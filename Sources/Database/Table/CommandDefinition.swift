@@ -1,7 +1,7 @@
 import Base
 import RESP
 
-/// The one declaration of a command. It stands in the same file as the command's body (modules `Commands` and `Scripting`).
+/// The one declaration of a command. It is in the same file as the command's body (modules `Commands` and `Scripting`).
 ///
 /// Everything that other code needs to know about a command is a field here. Nothing keeps a list of command names.
 package struct CommandDefinition: Sendable {

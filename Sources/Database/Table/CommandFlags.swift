@@ -7,7 +7,7 @@ package struct CommandFlags: OptionSet, Sendable {
     /// Not inlined: the tables have hundreds of literals, and the optimizer would unroll a loop for each.
     @inline(never) @usableFromInline
     package init(arrayLiteral elements: CommandFlags...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
-    /// Written out: another module would call the generic one, unspecialized.
+    /// Implemented by hand: other modules would otherwise call the unspecialized generic version.
     @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
     /// May change data.
@@ -70,7 +70,7 @@ package struct CommandCategories: OptionSet, Sendable {
     /// Not inlined: the tables have hundreds of literals, and the optimizer would unroll a loop for each.
     @inline(never) @usableFromInline
     package init(arrayLiteral elements: CommandCategories...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
-    /// Written out: another module would call the generic one, unspecialized.
+    /// Implemented by hand: other modules would otherwise call the unspecialized generic version.
     @inlinable package func contains(_ other: Self) -> Bool { rawValue & other.rawValue == other.rawValue }
 
     @inlinable package static var keyspace: Self { Self(rawValue: 1 << 0) }

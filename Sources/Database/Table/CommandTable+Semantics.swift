@@ -1,8 +1,8 @@
 import Base
 
 extension CommandTable {
-    /// What a log entry of a version means to this build, in one number: nodes of one cluster must agree in it, or one would answer an error where the
-    /// others write.
+    /// A hash of how this build interprets the entries of a cluster version. All nodes must agree on it, or one would reply with
+    /// an error where the others write.
     package func semantics(at version: ClusterVersion) -> UInt64 {
         let text = ByteBuffer()
         text.append(text: "entries \(CommandBatch.version) state \(StateFormat.version) version \(version)")

@@ -1,9 +1,9 @@
 import Base
 import RESP
 
-/// What a request's words mean.
+/// The result of looking up a request's command.
 package enum CommandResolution {
-    /// A command, and the number of arguments fits.
+    /// A known command with a valid number of arguments.
     case command(Command)
     /// No such command.
     case unknownCommand
@@ -13,9 +13,9 @@ package enum CommandResolution {
     case wrongArgumentCount(Command)
 }
 
-/// All commands there are. A command that is not built is not in it.
+/// The table of all implemented commands.
 ///
-/// Found by the bytes of its name in any case, without an allocation: an open-addressed table over the packed, lower-cased
+/// Lookup is case-insensitive and doesn't allocate. It uses an open-addressed table over the packed, lower-cased
 /// bytes (names have at most 24).
 package final class CommandTable: Sendable {
     /// Commands without their subcommands, in the order of their families.
@@ -23,11 +23,11 @@ package final class CommandTable: Sendable {
     /// Number of commands and subcommands; every `Command.index` is below it.
     package let indexCount: Int
     private let map: NameMap
-    /// Of a version that knows fewer commands: the table with all.
+    /// The complete table, if this one is restricted to an older cluster version.
     private let whole: CommandTable?
     /// For containers, by `Command.index`: their subcommands.
     private let subcommandMaps: [NameMap?]
-    /// Makes what runs the scripts of a state machine with these commands.
+    /// Creates the script runner for a state machine that uses this table.
     let makeScriptRunner: @Sendable (Execution) -> any ScriptRunner
     private let makeFirstUsers: @Sendable (CommandTable) -> Users
     /// The maps of each version that lacks some commands, by its number. Made once: every state that is loaded or read back needs some.
@@ -35,7 +35,7 @@ package final class CommandTable: Sendable {
 
     private typealias Maps = (commands: NameMap, subcommands: [NameMap?])
 
-    /// Makes a table of some families of definitions. Names must differ. That of the server is `standard`, in the module `Commands`.
+    /// Builds a table from command families. Names must be unique. The server's table is `standard`, in the module `Commands`.
     package init(
         families: [[CommandDefinition]],
         makeScriptRunner: @escaping @Sendable (Execution) -> any ScriptRunner = { _ in fatalError("this table has no scripts") },
@@ -62,7 +62,7 @@ package final class CommandTable: Sendable {
         whole = nil
     }
 
-    /// The commands of `table` that a version has; those that came later are not found.
+    /// Restricts `table` to a cluster version; commands that were added later are not found.
     private init(_ table: CommandTable, _ maps: Maps) {
         commands = table.commands
         indexCount = table.indexCount
@@ -76,16 +76,16 @@ package final class CommandTable: Sendable {
     /// The commands of all versions.
     package var all: CommandTable { whole ?? self }
 
-    /// What a cluster of this version has of these commands.
+    /// This table, restricted to the commands of a cluster version.
     func at(_ version: ClusterVersion) -> CommandTable {
         let place = Int(version.rawValue)
         return place < all.earlier.count ? CommandTable(all, all.earlier[place]) : all
     }
 
-    /// The users of a state in which none was set.
+    /// The default users, for a state in which no user was ever set.
     var firstUsers: Users { makeFirstUsers(self) }
 
-    /// The command of a name, containers included.
+    /// Looks up a top-level command or container by name.
     package func find(_ name: ByteView) -> Command? { map.find(name).map { commands[$0] } }
 
     /// The subcommand of a container.
@@ -94,13 +94,13 @@ package final class CommandTable: Sendable {
         return container.subcommands[found]
     }
 
-    /// Finds out which command the arguments (one at least) ask for.
+    /// Resolves the command that the arguments name. There must be at least one argument.
     package func resolve(_ arguments: Arguments) -> CommandResolution {
         guard let found = map.find(arguments[0]) else { return .unknownCommand }
         let command = commands[found]
         if command.isContainer, arguments.count > 1 {
             guard let subcommand = find(arguments[1], in: command) else {
-                // A container that is a command of its own (COMMAND) has no other words behind it either.
+                // A container that is also a command (COMMAND) accepts no arguments other than a subcommand.
                 return .unknownSubcommand(container: command)
             }
             if subcommand.accepts(argumentCount: arguments.count) { return .command(subcommand) }
@@ -110,7 +110,7 @@ package final class CommandTable: Sendable {
         return command.accepts(argumentCount: arguments.count) ? .command(command) : .wrongArgumentCount(command)
     }
 
-    /// The command that `resolve` finds, or nil for any error. Counts no references: the table keeps its commands alive.
+    /// The command that `resolve` finds, or nil for any error. Avoids reference counting: the table keeps its commands alive.
     @inline(__always)
     func command(for arguments: Arguments.Views) -> Unmanaged<Command>? {
         guard let found = map.find(arguments[0]) else { return nil }
@@ -146,13 +146,13 @@ package final class CommandTable: Sendable {
         return true
     }
 
-    /// Redis's error for a wrong number of arguments. What is wrong with EXEC ends the transaction.
+    /// Redis's error for a wrong number of arguments. For EXEC, the error also aborts the transaction.
     package static func wrongArgumentCount(_ command: Command, _ reply: ReplyWriter) {
         let prefix = command.kind == .exec ? "EXECABORT Transaction discarded because of:" : "ERR"
         reply.error(text: "\(prefix) wrong number of arguments for '\(command.fullName)' command")
     }
 
-    /// Redis's error for a subcommand whose arguments make no sense to it.
+    /// Redis's error for a subcommand with invalid arguments.
     package static func subcommandSyntaxError(container: String, _ subcommand: ByteView, _ reply: ReplyWriter) {
         subcommandError(
             "ERR unknown subcommand or wrong number of arguments for '", subcommand, container: container, reply)

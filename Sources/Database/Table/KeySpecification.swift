@@ -5,7 +5,7 @@ import RESP
 package struct KeyFlags: OptionSet, Sendable {
     package let rawValue: UInt16
     package init(rawValue: UInt16) { self.rawValue = rawValue }
-    /// Not inlined, as that of `CommandFlags`.
+    /// Not inlined, for the same reason as in `CommandFlags`.
     @inline(never) package init(arrayLiteral elements: KeyFlags...) { rawValue = elements.reduce(0) { $0 | $1.rawValue } }
 
     /// Reads and changes the value.
@@ -28,7 +28,7 @@ package struct KeyFlags: OptionSet, Sendable {
     package static let notKey = KeyFlags(rawValue: 1 << 8)
     /// The specification may miss keys.
     package static let incomplete = KeyFlags(rawValue: 1 << 9)
-    /// What is done depends on the arguments.
+    /// The access flags depend on the arguments.
     package static let variableFlags = KeyFlags(rawValue: 1 << 10)
 
     /// The names, in the order in which Redis replies them.
@@ -45,10 +45,11 @@ package struct KeySpecification: Sendable {
     package enum Begin: Sendable, Equatable {
         /// At an index; the command's name is at 0.
         case index(Int)
-        /// Behind a word, searched from an index (negative: from the end, backwards).
+        /// After a keyword, which is searched for from an index (negative: from the end, backwards).
         case keyword(String, from: Int)
-        /// Where no simpler form can say it. The key behind the last appearance of an option, looked for from index 2 on without
-        /// the values of other options (their names in small letters, and how many they have); nil when the keys come from the data.
+        /// For keys that the other forms can't describe: the key after the last occurrence of an option. The search starts at
+        /// index 2 and skips the values of other options (given as lower-case names with their value counts). Nil when the keys
+        /// come from the data.
         case unknown(option: String?, values: [String: Int])
     }
     /// How keys are found from there.
@@ -56,7 +57,7 @@ package struct KeySpecification: Sendable {
         /// From the first to `last` (relative; negative counts from the end of the arguments) in steps. A limit of n takes
         /// the first nth part of what follows.
         case range(last: Int, step: Int, limit: Int)
-        /// The count stands at one place, the keys start at another, both relative.
+        /// The positions of the key count and of the first key, both relative.
         case count(at: Int, first: Int, step: Int)
     }
     package var flags: KeyFlags
@@ -82,7 +83,7 @@ package struct KeySpecification: Sendable {
         return KeySpecification(flags, begin: .index(index), find: .range(last: relative, step: step, limit: 0))
     }
 
-    /// A count at an index, and so many keys behind it.
+    /// A key count at an index, followed by that many keys.
     @inline(never)
     package static func counted(_ index: Int, _ flags: KeyFlags) -> KeySpecification {
         KeySpecification(flags, begin: .index(index), find: .count(at: 0, first: 1, step: 1))

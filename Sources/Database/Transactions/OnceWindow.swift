@@ -39,6 +39,6 @@ struct OnceWindow {
     mutating func removed(bytes: Int) {
         count -= 1
         byteCount -= bytes
-        check(count >= 0 && byteCount >= 0, "only what was remembered is forgotten")
+        check(count >= 0 && byteCount >= 0, "the KV.ONCE window's counters don't underflow")
     }
 }

@@ -48,7 +48,7 @@ package enum TransactionItem {
         /// The argument count of the next command.
         mutating func next() -> Int {
             guard let count = table.variable() else {
-                unreachable("no more commands are read than there are")
+                unreachable("no command is read past the end of a transaction")
             }
             return Int(count)
         }

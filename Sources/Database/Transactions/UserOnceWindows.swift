@@ -33,7 +33,7 @@ struct UserOnceWindows {
         mutating func add(_ change: Int, to user: UInt64) {
             let before = amounts[user] ?? 0
             let after = before + change
-            check(after >= 0, "only a remembered reply is forgotten")
+            check(after >= 0, "only a stored reply is removed")
             ranking.remove(Holder(amount: before, user: user))
             if after > 0 { ranking.insert(Holder(amount: after, user: user)) }
             amounts[user] = after > 0 ? after : nil
@@ -64,7 +64,7 @@ struct UserOnceWindows {
 
     mutating func remove(_ key: ByteView, valueBytes: Int) {
         let (user, name) = (UserOnceWindows.user(of: key), key.array)
-        guard let sequence = sequences.removeValue(forKey: name) else { unreachable("a remembered reply is indexed") }
+        guard let sequence = sequences.removeValue(forKey: name) else { unreachable("a stored reply is indexed") }
         places.remove(Place(user: user, sequence: sequence, key: name))
         replies.add(-1, to: user)
         bytes.add(-(key.count - UserOnceWindows.tagBytes + valueBytes), to: user)

@@ -27,7 +27,7 @@ struct WatchRecords: SystemTable {
             var reader = ByteReader(key)
             guard let client = ClientReference(&reader) else { unreachable("a watch has a client") }
             guard let database = reader.integer(UInt8.self) else { return watches.add(nil, of: client) }
-            check(value.count == 9, "a watched key's record says what the key was")
+            check(value.count == 9, "a watch stores the state of its key")
             watches.add(
                 WatchTable.Key(
                     database: Int(database), name: key.dropFirst(reader.offset).array, wasAlive: value[0] == 1,

@@ -285,14 +285,14 @@ extension Compiler {
                 try builder.setResults(&last, -1)
                 if last.kind == .call && count == 1 {
                     builder.code[last.place].operation = .tailCall
-                    check(builder.code[last.place].a == first, "a tail call lies behind the variables")
+                    check(builder.code[last.place].a == first, "a tail call's registers follow the local variables")
                 }
                 builder.emit(Instruction(.returnMany, a: first, b: 0))
             } else if count == 1 {
                 builder.emit(Instruction(.returnOne, a: try builder.putIntoAnyRegister(&last)))
             } else {
                 try builder.putIntoNextRegister(&last)
-                check(count == builder.freeRegister - first, "the values lie behind the variables")
+                check(count == builder.freeRegister - first, "the values' registers follow the local variables")
                 builder.emit(Instruction(.returnMany, a: first, b: count + 1))
             }
         }

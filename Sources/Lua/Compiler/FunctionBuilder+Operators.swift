@@ -7,7 +7,7 @@ extension FunctionBuilder {
         case add, subtract, multiply, divide, modulo, power
         case concat, notEqual, equal, less, lessEqual, greater, greaterEqual, and, or
 
-        /// How strongly the operator binds what is left and right of it. Powers and concatenation group from the right.
+        /// The operator's left and right precedence. Powers and concatenation group from the right.
         var priority: (left: Int, right: Int) {
             switch self {
             case .add, .subtract: (6, 6)

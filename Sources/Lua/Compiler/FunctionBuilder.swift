@@ -92,7 +92,9 @@ final class FunctionBuilder {
         if value.isNil {
             nilConstant = constants.count - 1
         } else {
-            do { try constantNumbers.set(value, Value(constants.count - 1), heap) } catch { unreachable("a constant is a key") }
+            do { try constantNumbers.set(value, Value(constants.count - 1), heap) } catch {
+                unreachable("a constant is usable as a table key")
+            }
         }
         return constants.count - 1
     }

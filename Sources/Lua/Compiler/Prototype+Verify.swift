@@ -16,7 +16,7 @@ extension Prototype {
                 let capture = child.pointee.captures[number]
                 check(
                     capture.place < (capture.isLocal ? fields.pointee.stackSize : fields.pointee.captureCount),
-                    "what is captured exists")
+                    "a captured register or variable exists")
             }
         }
         for place in 0..<count { verify(fields.pointee.code[place], place, count) }
@@ -82,7 +82,7 @@ extension Prototype {
         case .newTable: register(a)
         case .add, .subtract, .multiply, .divide, .modulo, .power, .concat:
             for each in [a, b, c] { register(each) }
-            check(operation != .concat || b < c, "two values at least are joined")
+            check(operation != .concat || b < c, "a concatenation has at least two operands")
         case .addConstant, .subtractConstant, .multiplyConstant, .divideConstant, .moduloConstant, .powerConstant:
             register(a)
             register(b)
@@ -116,7 +116,7 @@ extension Prototype {
         case .tailCall: register(a, max(b - 1, 0))
         case .setList:
             register(a, b)
-            check(instruction.d >= 0, "a list has a place")
+            check(instruction.d >= 0, "a list's start index is valid")
         case .returnMany: if b != 1 { register(a, max(b - 2, 0)) }
         case .returnNone: break
         case .returnOne: register(a)
@@ -125,12 +125,14 @@ extension Prototype {
             target(instruction, place, count)
         case .forEach:
             register(a, b + 3)
-            check(b > 0, "there is a variable")
+            check(b > 0, "a generic loop has at least one variable")
             target(instruction, place, count)
         case .close: register(a)
         case .closure:
             register(a)
-            check(instruction.d >= 0 && instruction.d < Int(fields.pointee.childCount), "a function inside exists")
+            check(
+                instruction.d >= 0 && instruction.d < Int(fields.pointee.childCount), "a nested function's index is within bounds"
+            )
         case .varargs: register(a, max(b - 2, 0))
         }
     }

@@ -11,7 +11,7 @@ struct Prototype {
 
     /// The line of an instruction.
     func line(at place: Int) -> Int {
-        check(place >= 0 && place < Int(fields.pointee.codeCount), "a line is asked for where there is code")
+        check(place >= 0 && place < Int(fields.pointee.codeCount), "a line number is looked up only for an existing instruction")
         return Int(fields.pointee.lines[place])
     }
 

@@ -21,7 +21,7 @@ struct Allocator {
     static let collectionDue = 1 << 62
     /// A free list for each size, in units of 16 bytes. Each free allocation holds the address of the next.
     private let free: UnsafeMutablePointer<UnsafeMutableRawPointer?>
-    /// What is left of the newest block.
+    /// The unused rest of the newest block.
     private var rest: UnsafeMutableRawPointer
     private var restEnd: UnsafeMutableRawPointer
     private var blocks: [UnsafeMutableRawPointer] = []

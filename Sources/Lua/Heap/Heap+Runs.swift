@@ -27,9 +27,9 @@ extension Heap {
 
     /// From here on objects belong to a run.
     func beginRun() {
-        check(state.pointee.objects == nil, "what was made before the run is settled")
+        check(state.pointee.objects == nil, "objects from before the run are marked as old")
         swap(&state.pointee.allocator, &state.pointee.otherAllocator)
-        check(state.pointee.allocator.used == 0, "a run begins without memory")
+        check(state.pointee.allocator.used == 0, "a run starts with no memory in use")
         state.pointee.usedBefore = 0
         scheduleCollection()
     }
@@ -60,7 +60,7 @@ extension Heap {
 
     /// From here on, new objects may outlive the run. Returns the memory in use.
     func beginLasting() -> Int {
-        check(state.pointee.objects == nil, "what was made before is settled")
+        check(state.pointee.objects == nil, "earlier objects are marked as old")
         state.pointee.usedBefore = state.pointee.allocator.used
         state.pointee.allocator.collectAt = .max
         return state.pointee.usedBefore

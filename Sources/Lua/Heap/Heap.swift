@@ -101,7 +101,7 @@ package struct Heap: BitwiseCopyable {
     /// A string whose `count` bytes the caller writes before it makes anything else.
     @inline(__always)
     func makeString(count: Int) -> ByteString {
-        check(count <= Limits.stringBytesEver, "who makes a long string asks for room first")
+        check(count <= Limits.stringBytesEver, "the caller checks the memory limit before it creates a long string")
         let object = makeObject(.string, bytes: ByteString.bytesOffset + count)
         object.storeBytes(of: 0, toByteOffset: ByteString.hashOffset, as: UInt32.self)
         object.storeBytes(of: UInt32(truncatingIfNeeded: count), toByteOffset: ByteString.countOffset, as: UInt32.self)

@@ -40,7 +40,7 @@ extension Table {
     @inline(__always)
     private func hasEntries(_ heap: Heap) -> Bool { fields.pointee.buckets != heap.state.pointee.emptyBuckets }
 
-    /// Number of entries that there is room for.
+    /// The capacity of the hash part.
     private func entryCapacity(_ heap: Heap) -> Int { hasEntries(heap) ? Int(fields.pointee.bucketMask) + 1 : 0 }
 
     /// Gives the table, which has none, an array of nils.
@@ -154,7 +154,7 @@ extension Table {
     private func addEntry(_ key: Value, _ value: Value, hash: UInt32) {
         let place = fields.pointee.entryCount
         let bucket = Int(hash & fields.pointee.bucketMask)
-        check(place <= fields.pointee.bucketMask, "an entry is added where there is room")
+        check(place <= fields.pointee.bucketMask, "the hash part has a free entry")
         (fields.pointee.entries + Int(place)).initialize(
             to: Entry(key: key, value: value, hash: hash, next: fields.pointee.buckets[bucket]))
         fields.pointee.buckets[bucket] = place

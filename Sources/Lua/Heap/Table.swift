@@ -6,7 +6,8 @@ import Base
 /// of an entry; entries of one bucket are chained. A key whose value became nil keeps its entry until the table grows, because a
 /// traversal may be positioned on it.
 ///
-/// Which keys lie in the array is decided as in Lua 5.1, and at the same moments: where an array has holes, `#` depends on it.
+/// Which keys are stored in the array part is decided as in Lua 5.1, and at the same moments: where an array has holes, `#`
+/// depends on it.
 package struct Table: BitwiseCopyable {
     let object: UnsafeMutableRawPointer
 
@@ -49,11 +50,11 @@ package struct Table: BitwiseCopyable {
     /// Sets an array element of a new table, whose capacity must include the key.
     @inline(__always)
     package func fill(_ key: Int, _ value: Value) {
-        check(key >= 1 && key <= Int(fields.pointee.arrayCapacity), "an array is filled as far as it was made")
+        check(key >= 1 && key <= Int(fields.pointee.arrayCapacity), "an array is filled only within its capacity")
         fields.pointee.array[key - 1] = value
     }
 
-    /// The place in the array where the key lies, or -1.
+    /// The key's index in the array part, or -1.
     @inline(__always)
     func arrayPlace(_ key: Double) -> Int {
         // No integer above the capacity matters, so the conversion is of 32 bits and can't trap.
@@ -213,7 +214,7 @@ struct Entry {
 }
 
 extension UnsafeMutablePointer<Entry> {
-    /// Where the value lies.
+    /// The value's address.
     @inline(__always)
     var value: UnsafeMutablePointer<Value> {
         (UnsafeMutableRawPointer(self) + MemoryLayout<Value>.stride).assumingMemoryBound(to: Value.self)
@@ -227,7 +228,7 @@ struct TableObject {
     /// `arrayCapacity` values: those of the keys from 1.
     var array: UnsafeMutablePointer<Value>
     var arrayCapacity: UInt32
-    /// Number of entries at which the next new key makes the table look for room.
+    /// Number of entries at which the next new key triggers a rehash.
     var entryLimit: UInt32
     /// `entryCount` entries, with room for as many as there are buckets.
     var entries: UnsafeMutablePointer<Entry>

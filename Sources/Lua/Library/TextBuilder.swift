@@ -28,7 +28,7 @@ struct TextBuilder {
     /// The text that `keep` gave away, with the number of bytes that it had.
     init(_ heap: Heap, kept: Value, count: Int) {
         let string = ByteString(kept.address)
-        check(kept.isString && count <= string.count, "what was kept comes back")
+        check(kept.isString && count <= string.count, "the saved text is restored after a call")
         self.heap = heap
         self.count = count
         capacity = string.count

@@ -66,7 +66,7 @@ package struct Call {
 
     /// Charges this many instructions. Throws if the run has too few left.
     package func charge(_ steps: Int) throws(Failure) {
-        check(steps >= 0, "work is not taken back")
+        check(steps >= 0, "an instruction charge is not negative")
         if steps > heap.state.pointee.allocator.budget { try heap.requireInstructions(steps) }
         heap.charge(steps: steps)
     }
@@ -111,11 +111,11 @@ package struct Call {
 
     /// Calls a Lua value after this native function returns, and then the native function again.
     ///
-    /// The second time `step` is what is given here, the arguments are the same, what was pushed before is there as `kept(0)`,
-    /// `kept(1)`…, and the results of the function as `answer(0)`, `answer(1)`…. What is pushed then begins anew. Nothing may be
-    /// pushed after this call.
+    /// On re-entry, `step` has the value given here and the arguments are unchanged. Values pushed earlier are available as
+    /// `kept(0)`, `kept(1)`…, and the results of the function as `answer(0)`, `answer(1)`…. The list of pushed values is then
+    /// empty. Nothing may be pushed after this call.
     package mutating func run(_ function: Value, _ arguments: [Value], step: Int) {
-        check(step > 0, "the first step is the native function's own")
+        check(step > 0, "step 0 is reserved for the native function's first call")
         request(.native, step)
         push(function)
         for argument in arguments { push(argument) }
@@ -138,7 +138,7 @@ package struct Call {
     /// Suspends the run until the host resumes it, then calls the native function again with `step`, which must be above 0.
     /// Pushed values are kept.
     package mutating func wait(step: Int) {
-        check(step > 0, "the first step is the native function's own")
+        check(step > 0, "step 0 is reserved for the native function's first call")
         request(.pausing, step)
     }
 
@@ -157,7 +157,7 @@ package struct Call {
 
     /// What was pushed before the last `run`.
     package func kept(_ index: Int) -> Value {
-        check(index >= 0 && index < keptCount, "what is read was kept")
+        check(index >= 0 && index < keptCount, "the index of a kept value is within bounds")
         return base[count + index]
     }
 

@@ -16,7 +16,7 @@ struct NativeClosure {
     var capturedCount: Int { Int(object.load(fromByteOffset: 20, as: UInt32.self)) }
 
     func captured(_ index: Int) -> UnsafeMutablePointer<Value> {
-        check(index >= 0 && index < capturedCount, "a native function has the value that it asks for")
+        check(index >= 0 && index < capturedCount, "the index of a native closure's value is within bounds")
         return (object + NativeClosure.valuesOffset).assumingMemoryBound(to: Value.self) + index
     }
 }

@@ -75,7 +75,7 @@ package final class Engine {
     package var limits: Limits {
         get { heap.state.pointee.limits }
         set {
-            check(activity == .setup || activity == .idle, "a run keeps its limits")
+            check(activity == .setup || activity == .idle, "limits don't change during a run")
             heap.state.pointee.limits = newValue
         }
     }
@@ -129,11 +129,11 @@ package final class Engine {
         return heap.makeName(ByteView(text))
     }
 
-    /// Makes room for global variables that each run sets, so that this costs it nothing. Once, before the first run, when the table has everything
-    /// else and is sealed.
+    /// Preallocates the global variables that each run sets, so that setting them costs the run nothing. Call it once, before the
+    /// first run, when the table is complete and sealed.
     package func declare(_ names: [StaticString], in globals: Table) -> [Variable] {
         check(activity == .setup && heap.state.pointee.declared.isEmpty, "variables are declared once, before the first run")
-        check(globals.isReadOnly, "a variable stays where it is")
+        check(globals.isReadOnly, "variables are declared in a read-only table, so their entries don't move")
         let names = names.map { heap.makeName(ByteView($0)) }
         for name in names { globals.put(Value(name), .true, heap) }
         for name in names {
@@ -210,7 +210,7 @@ package final class Engine {
 
     /// Frees a script or a library of functions. None of its values may be used any more.
     package func discard(_ unit: Unit) {
-        check(activity == .idle, "what lasts is freed between runs")
+        check(activity == .idle, "persistent objects are freed only between runs")
         heap.free(all: unit.objects)
     }
 
@@ -282,7 +282,7 @@ package final class Engine {
         package var endIndex: Int { count }
 
         package subscript(index: Int) -> Value {
-            check(index >= 0 && index < count, "a result has a number below their count")
+            check(index >= 0 && index < count, "a result index is within bounds")
             return start[index]
         }
     }
@@ -319,7 +319,7 @@ package final class Engine {
     /// - Parameter budget: negative if the run has already gone further. It then only continues its garbage collection.
     package func resume(budget: Int) -> Progress {
         let state = machine.state
-        check(budget >= 0 || isCollecting, "a run does not go back")
+        check(budget >= 0 || isCollecting, "the budget is negative only while a collection continues")
         if case .waiting = state.pointee.outcome {
             state.pointee.outcome = nil
             grant(budget)
@@ -397,7 +397,7 @@ package final class Engine {
 
     /// Calls a function at once and without limits, before the first run: for set-up and for tests of libraries.
     package func call(_ function: Value, _ arguments: [Value]) throws(Failure) -> [Value] {
-        check(activity == .setup, "functions are called at once before the first run only")
+        check(activity == .setup, "functions are evaluated directly only during setup")
         let thread = machine.thread
         let place = thread.makeRoom(thread.pointee.stack, arguments.count + 2, heap)
         place[0] = function

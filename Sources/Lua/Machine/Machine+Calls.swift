@@ -178,7 +178,7 @@ extension Machine {
         case .yielding: return yield(frame, first, call.top - first)
         case .resuming: return resume(frame, place, call.top - place)
         case .lua, .handling:
-            unreachable("a native function asks for no such frame")
+            unreachable("a native function never requests this kind of frame")
         }
     }
 
@@ -225,14 +225,14 @@ extension Machine {
             if count == 0 { place[0] = .nil }
             return deliver(place - 1, 2, frame)
         case .lua, .resuming, .yielding, .pausing:
-            unreachable("results go to who waits for them")
+            unreachable("results are returned only to a frame that awaits them")
         }
     }
 
     /// Resumes the native function that requested a pause.
     func endPause() {
         let frame = thread.pointee.frame.pointee
-        check(frame.kind == .pausing, "a native function waits")
+        check(frame.kind == .pausing, "the frame to resume is a paused native function")
         thread.pointee.frame -= 1
         perform(.step(frame, answers: 0))
     }

@@ -75,7 +75,7 @@ extension Machine {
     /// Gives values of another coroutine to the function that resumed it.
     private func handOver(_ first: UnsafeMutablePointer<Value>, _ count: Int, from other: UnsafeMutablePointer<Thread>) -> Next {
         let frame = thread.pointee.frame.pointee
-        check(frame.kind == .resuming, "who resumed a coroutine waits for it")
+        check(frame.kind == .resuming, "a coroutine's resumer is waiting for it")
         thread.pointee.frame -= 1
         let place = thread.makeRoom(frame.base, count + 2, heap)
         place[0] = .true

@@ -19,7 +19,8 @@ struct HistoryRecords: SystemTable {
 
     var fits: Bool {
         channels.values.allSatisfy { places in
-            // Offsets must be consecutive in sequence order, and a `resting` placeholder must be its channel's only message.
+            // Offsets must be consecutive in sequence order, and the placeholder of an empty channel must be its channel's only
+            // message.
             let places = places.ordered { $0.sequence < $1.sequence }
             if places.contains(where: \.rests) { return places.count == 1 }
             return places.indices.allSatisfy { $0 == 0 || places[$0].offset == places[$0 - 1].offset + 1 }

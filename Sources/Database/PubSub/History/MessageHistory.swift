@@ -7,7 +7,7 @@ final class ChannelHistory {
     let hash: UInt64
     /// The next channel with the same hash.
     var next: ChannelHistory?
-    /// The sequence numbers of its messages, oldest first. If empty, the channel is *resting*: only its last offset is stored.
+    /// The sequence numbers of its messages, oldest first. If there are none, only the channel's last offset is stored.
     var messages = RingBuffer<UInt64>()
     /// The stored size of its messages.
     var byteCount = 0
@@ -38,12 +38,12 @@ struct MessageHistory {
     private var channels: [UInt64: ChannelHistory] = [:]
     /// All messages in publication order. May include trimmed messages.
     private var order = RingBuffer<Place>()
-    /// Resting channels, ordered by their last message. May include channels that are active again. All are older than the
+    /// Empty channels, ordered by their last message. May include channels that are active again. All are older than the
     /// messages in `order`.
     private var resting = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
     private(set) var messageCount = 0
     private(set) var restingCount = 0
-    /// The total size of the resting channels' names.
+    /// The total size of the empty channels' names.
     private(set) var restingBytes = 0
     /// The stored size of all messages, plus `HistoryLimits.messageOverhead` for each.
     private(set) var byteCount = 0
@@ -108,16 +108,16 @@ struct MessageHistory {
 
     /// Notes that a channel's oldest message was trimmed.
     mutating func removeFirst(of channel: ChannelHistory, bytes: Int) {
-        check(channel.messages.popFirst() != nil, "only a message that is kept goes")
+        check(channel.messages.popFirst() != nil, "only a stored message is removed")
         channel.byteCount -= bytes
         messageCount -= 1
         byteCount -= bytes + HistoryLimits.messageOverhead
-        check(channel.byteCount >= 0 && byteCount >= 0, "what goes was counted")
+        check(channel.byteCount >= 0 && byteCount >= 0, "the history's counters don't underflow")
     }
 
     /// Notes that a channel has no messages left, only its last offset.
     mutating func rest(_ channel: ChannelHistory) {
-        check(channel.rests, "a channel that rests has no messages")
+        check(channel.rests, "a channel that is marked empty has no messages")
         resting.append((channel.lastSequence, channel))
         restingCount += 1
         restingBytes += channel.name.count
@@ -131,7 +131,7 @@ struct MessageHistory {
     private mutating func noLongerRests(_ channel: ChannelHistory) {
         restingCount -= 1
         restingBytes -= channel.name.count
-        check(restingCount >= 0 && restingBytes >= 0, "a channel that rests was counted")
+        check(restingCount >= 0 && restingBytes >= 0, "the counters of empty channels don't underflow")
     }
 
     private func isResting(_ place: (sequence: UInt64, channel: ChannelHistory)) -> Bool {
@@ -152,7 +152,7 @@ struct MessageHistory {
         return nil
     }
 
-    /// Forgets the resting channel with the oldest last message.
+    /// Evicts the empty channel with the oldest last message.
     mutating func forgetOldestResting() -> ChannelHistory? {
         while let place = resting.popFirst() {
             if !isResting(place) { continue }
@@ -165,14 +165,14 @@ struct MessageHistory {
     }
 
     private mutating func remove(_ channel: ChannelHistory) {
-        guard let first = channels[channel.hash] else { unreachable("a kept channel is found by its hash") }
+        guard let first = channels[channel.hash] else { unreachable("a channel with a history is in the hash index") }
         if first === channel {
             channels[channel.hash] = channel.next
             return
         }
         var before = first
         while let other = before.next, other !== channel { before = other }
-        check(before.next === channel, "a kept channel is found by its hash")
+        check(before.next === channel, "a channel with a history is in the hash index")
         before.next = channel.next
     }
 

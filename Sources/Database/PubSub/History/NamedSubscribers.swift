@@ -272,7 +272,7 @@ final class NamedSubscribers {
         index = NamedSubscriptions()
         execution.forEachRecord(.listenerName) { key, name, _ in
             var reader = ByteReader(key)
-            guard let client = ClientReference(&reader) else { unreachable("the record of a name can be read") }
+            guard let client = ClientReference(&reader) else { unreachable("a stored subscriber name can be decoded") }
             indexName(name.array, of: client, execution)
         }
     }

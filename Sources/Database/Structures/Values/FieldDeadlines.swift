@@ -87,7 +87,7 @@ import Base
     // MARK: changing
 
     func set(_ field: ByteView, to deadline: Int64) {
-        check(deadline >= 0 && deadline <= FieldDeadlines.deadlineMax, "a field's deadline is within its limit")
+        check(deadline >= 0 && deadline <= FieldDeadlines.deadlineMax, "a field's expiry time is within its limit")
         let old = order.score(of: field, seed: seed)
         order.put(field, score: Double(deadline), old: old, seed: seed, limits: FieldDeadlines.limits)
         changed()
@@ -112,10 +112,10 @@ import Base
     /// Crashes if an invariant is violated.
     func _checkInvariants(of hash: HashValue) {
         order._checkInvariants(seed: seed)
-        check(order.count > 0 && order.count <= hash.storedCount, "only fields that are there have deadlines")
-        check(soonest == Int64(order.entry(at: 0).score), "the soonest deadline is known")
+        check(order.count > 0 && order.count <= hash.storedCount, "only existing fields have expiry times")
+        check(soonest == Int64(order.entry(at: 0).score), "the cached earliest expiry time is correct")
         order.forEach { field, _ in
-            check(field.withBytes { hash.storesField($0, seed: seed) }, "a field with a deadline is in its hash")
+            check(field.withBytes { hash.storesField($0, seed: seed) }, "a field with an expiry time is in its hash")
             return true
         }
     }

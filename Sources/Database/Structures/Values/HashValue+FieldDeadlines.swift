@@ -68,7 +68,7 @@ extension HashValue {
         while removed < limit, let deadlines = hiding, let field = deadlines.first {
             field.withView { field in
                 let isRemoved = dropDeadline(ofField: field) && removeStored(field, seed: seed)
-                check(isRemoved, "a field with a deadline is in its hash")
+                check(isRemoved, "a field with an expiry time is in its hash")
             }
             removed += 1
         }

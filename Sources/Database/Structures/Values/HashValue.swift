@@ -43,7 +43,7 @@ import Base
 
     override func giveUpPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
-        check(tableBytes == 0, "a small hash counts no table")
+        check(tableBytes == 0, "a packed hash has no table bytes accounted")
         let given = page
         page = .none
         return given
@@ -163,7 +163,7 @@ import Base
 
     /// Field `rank` of the hash's order, and its value.
     package func entry(at rank: Int) -> (field: PackedElement, value: PackedElement) {
-        check(rank >= 0 && rank < count, "a field is named by a rank that exists")
+        check(rank >= 0 && rank < count, "a field's rank is within bounds")
         if let hiding { return storedEntry(at: hiding.storedRank(rank, in: self)) }
         return storedEntry(at: rank)
     }
@@ -306,7 +306,7 @@ import Base
             KeyedTree(root: page)._checkInvariants()
             var bytes = 0
             forEachStored { bytes += HashValue.entryBytes($0.bytes.count, $1.bytes.count) }
-            check(bytes == tableBytes, "a hash knows the bytes of its entries")
+            check(bytes == tableBytes, "a hash's byte count matches its entries")
         }
         deadlines?._checkInvariants(of: self)
     }

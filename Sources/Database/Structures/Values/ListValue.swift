@@ -42,7 +42,7 @@ import Base
 
     override func giveUpPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
-        check(chunkedBytes == 0, "a packed list counts no chunks")
+        check(chunkedBytes == 0, "a packed list has no chunk bytes accounted")
         let given = page
         page = .none
         return given
@@ -99,7 +99,7 @@ import Base
     /// The element at `index`, `0 ..< count`; valid until the next change.
     @inline(__always)
     package func element(at index: Int) -> PackedElement {
-        check(index >= 0 && index < count, "an element is named by an index that exists")
+        check(index >= 0 && index < count, "an element's index is within bounds")
         let (chunk, inside) = locate(index)
         return chunk.element(at: chunk.position(ofIndex: inside))
     }
@@ -261,6 +261,6 @@ import Base
             bytes += PackedEntry.totalBytes(element)
             return true
         }
-        check(bytes == chunkedBytes, "a list knows the bytes of its entries")
+        check(bytes == chunkedBytes, "a list's byte count matches its entries")
     }
 }

@@ -56,7 +56,7 @@ import Base
 
     override func giveUpPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
-        check(tableBytes == 0, "a small set counts no table")
+        check(tableBytes == 0, "a packed set has no table bytes accounted")
         let given = page
         page = .none
         return given
@@ -144,7 +144,7 @@ import Base
 
     /// Member `rank` of the set's order; valid until the next change.
     package func member(at rank: Int) -> PackedElement {
-        check(rank >= 0 && rank < count, "a member is named by a rank that exists")
+        check(rank >= 0 && rank < count, "a member's rank is within bounds")
         switch encoding {
         case .intset:
             return PackedElement(integer: IntegerSet(page: page)[rank])
@@ -272,7 +272,7 @@ import Base
     /// Removes member `rank` of the set's order.
     @inline(__always)
     package func remove(at rank: Int) {
-        check(rank >= 0 && rank < count, "a member is named by a rank that exists")
+        check(rank >= 0 && rank < count, "a member's rank is within bounds")
         switch encoding {
         case .intset:
             var set = IntegerSet(page: page)
@@ -352,7 +352,7 @@ import Base
                 bytes += SetValue.entryBytes(member.bytes.count)
                 return true
             }
-            check(bytes == tableBytes, "a set knows the bytes of its entries")
+            check(bytes == tableBytes, "a set's byte count matches its entries")
         }
     }
 }

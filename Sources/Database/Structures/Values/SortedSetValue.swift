@@ -238,7 +238,7 @@ import Base
 
     /// The member at `rank` and its score; valid until the next change.
     package func entry(at rank: Int) -> (member: PackedElement, score: Double) {
-        check(rank >= 0 && rank < count, "a member is named by a rank that exists")
+        check(rank >= 0 && rank < count, "a member's rank is within bounds")
         if isPacked {
             let position = list.position(ofIndex: 2 * rank)
             return (list.element(at: position), packedScore(behind: position))
@@ -376,7 +376,7 @@ import Base
         page = list.page
         let position = packedPlace(member, old, from: list.first)
         check(
-            position < list.end && list.element(at: position).withBytes { $0.equals(member) }, "a member is where its score says")
+            position < list.end && list.element(at: position).withBytes { $0.equals(member) }, "a member is found at its score")
         let next = list.remove(at: position, count: 2)
         page = list.page
         // If the score increases, the search can start at the old position.
@@ -455,7 +455,7 @@ import Base
                 bytes += SortedSetValue.entryBytes(member.bytes.count)
                 return true
             }
-            check(bytes == indexBytes, "a sorted set knows the bytes of its entries")
+            check(bytes == indexBytes, "a sorted set's byte count matches its entries")
             return
         }
         list._checkInvariants()

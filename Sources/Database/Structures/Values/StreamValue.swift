@@ -191,7 +191,7 @@ import RESP
         forEachGroup { if $0.entriesRead > added { names.append($0.name.array) } }
         for name in names {
             name.withView { name in
-                guard let edit = edit(name) else { unreachable("a group that was found is there") }
+                guard let edit = edit(name) else { unreachable("a group that was found still exists") }
                 edit.group.entriesRead = added
                 finish(edit)
             }
@@ -239,7 +239,7 @@ import RESP
     func _checkInvariants() {
         entries._checkInvariants()
         groups._checkInvariants()
-        check(position.firstID == entries.firstID ?? .zero, "a stream knows its first entry")
-        check((entries.lastID ?? .zero) <= position.lastID, "no entry is behind the last ID")
+        check(position.firstID == entries.firstID ?? .zero, "a stream's cached first ID is correct")
+        check((entries.lastID ?? .zero) <= position.lastID, "no entry's ID is greater than the last ID")
     }
 }

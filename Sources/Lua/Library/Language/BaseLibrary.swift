@@ -166,7 +166,7 @@ enum BaseLibrary {
         }
     }
 
-    /// Collects the pieces that a function returns, in a table.
+    /// Collects the source chunks that a function returns, in a table.
     static func load(_ call: inout Call) throws(Failure) {
         let function = try call.functionValue(0)
         let pieces: Table

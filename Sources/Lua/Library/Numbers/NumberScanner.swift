@@ -180,7 +180,7 @@ enum NumberScanner {
     // MARK: integers
 
     /// An unsigned integer at the beginning of `text` as `strtoul` reads it: spaces and a sign before it, "0x" before base 16;
-    /// what is too large counts as the largest, and a minus counts from 2^64 down.
+    /// overflow saturates, and a negative number wraps modulo 2^64.
     static func unsigned(_ text: ByteView, radix: Int) -> (value: UInt64, end: Int)? {
         var place = 0
         while place < text.count, ASCIIClass.isSpace(text[place]) { place += 1 }

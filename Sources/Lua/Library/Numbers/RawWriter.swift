@@ -9,7 +9,7 @@ struct RawWriter {
 
     @inline(__always)
     mutating func append(_ byte: UInt8) {
-        check(count < space.count, "there is room for the text")
+        check(count < space.count, "the text fits the buffer")
         space.storeBytes(of: byte, toByteOffset: count, as: UInt8.self)
         count += 1
     }
@@ -17,7 +17,7 @@ struct RawWriter {
     mutating func append(_ byte: UInt8, count: Int) { for _ in 0..<max(count, 0) { append(byte) } }
 
     mutating func append(_ bytes: ByteView) {
-        check(bytes.count <= space.count - count, "there is room for the text")
+        check(bytes.count <= space.count - count, "the text fits the buffer")
         if bytes.isEmpty { return }
         (space.baseAddress.unsafelyUnwrapped + count).copyMemory(from: bytes.start, byteCount: bytes.count)
         count += bytes.count
@@ -30,7 +30,7 @@ struct RawWriter {
 
     /// Inserts `times` copies of a byte at `place`.
     mutating func insert(_ byte: UInt8, count times: Int, at place: Int) {
-        check(place <= count && times <= space.count - count, "there is room for the text")
+        check(place <= count && times <= space.count - count, "the text fits the buffer")
         let start = space.baseAddress.unsafelyUnwrapped + place
         (start + times).copyMemory(from: start, byteCount: count - place)
         start.initializeMemory(as: UInt8.self, repeating: byte, count: times)
@@ -39,7 +39,7 @@ struct RawWriter {
 
     mutating func append(decimal value: UInt64) {
         let digits = decimalDigitCount(value)
-        check(count + digits <= space.count, "there is room for the text")
+        check(count + digits <= space.count, "the text fits the buffer")
         var rest = value
         for place in stride(from: count + digits - 1, through: count, by: -1) {
             let (quotient, digit) = rest.quotientAndRemainder(dividingBy: 10)

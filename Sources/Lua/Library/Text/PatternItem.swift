@@ -74,7 +74,7 @@ struct PatternItem {
         case .byte: while end < subject.count, subject[end] == byte { end += 1 }
         case .letter: while end < subject.count, PatternItem.isIn(subject[end], class: byte) { end += 1 }
         case .set:
-            // A long run is worth a table of what is in the set.
+            // For a long run, a lookup table for the set pays off.
             let near = min(subject.count, start + 32)
             while end < near, isInSet(subject[end]) != isInverted { end += 1 }
             if end < near || end == subject.count { return end }

@@ -189,7 +189,7 @@ private struct Substitution {
         }
     }
 
-    /// What is left of the subject, and the results.
+    /// Appends the rest of the subject and pushes the results.
     mutating func finish(_ call: inout Call) throws(Failure) {
         if place < matcher.subject.count { try text.append(matcher.subject.dropFirst(place)) }
         let string = try text.finish()
