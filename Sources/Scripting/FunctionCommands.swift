@@ -8,16 +8,16 @@ extension ScriptingCommands {
         CommandDefinition(
             "fcall", "function numkeys:i [key:k...] [arg...]",
             arity: -3, runFlags, [.scripting], keys: writtenKeys, group: .scripting, since: "7.0.0",
-            complexity: "Depends on the function.", summary: "Calls a function of a library.", kind: .functionCall,
+            complexity: "Depends on the function.", summary: "Calls a function from a loaded library.", kind: .functionCall,
             body: .write(functionCall, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "fcall_ro", "function numkeys:i [key:k...] [arg...]",
             arity: -3, readOnlyRunFlags, [.scripting], keys: readKeys, group: .scripting, since: "7.0.0",
-            complexity: "Depends on the function.", summary: "Calls a function that only reads.", kind: .functionCall,
+            complexity: "Depends on the function.", summary: "Calls a read-only function.", kind: .functionCall,
             body: .read(functionCallReadOnly, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "function", arity: -2, [], group: .scripting, since: "7.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about libraries of functions.",
+            summary: "Manages function libraries.",
             subcommands: [
                 CommandDefinition(
                     "delete", "library-name",
@@ -28,7 +28,7 @@ extension ScriptingCommands {
                 CommandDefinition(
                     "dump", arity: 2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N libraries",
-                    summary: "Returns all libraries, for FUNCTION RESTORE.",
+                    summary: "Serializes all libraries for FUNCTION RESTORE.",
                     body: .read(functionDump, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "flush", "[ASYNC | SYNC]",
@@ -44,34 +44,34 @@ extension ScriptingCommands {
                 CommandDefinition(
                     "kill", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
                     complexity: "O(1)",
-                    summary: "Ends the function at work, if it has written nothing.",
+                    summary: "Stops the running function, unless it has already written data.",
                     tips: ["request_policy:all_shards", "response_policy:one_succeeded"], kind: .functionKill,
                     body: .read(functionKill, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "list", "[LIBRARYNAME library-name-pattern] [WITHCODE]",
                     arity: -2, [.noScript], [.scripting], group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N functions",
-                    summary: "Tells which libraries and functions there are.",
+                    summary: "Lists the loaded libraries and their functions.",
                     tips: ["nondeterministic_output_order"],
                     body: .read(functionList, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "load", "[REPLACE] function-code",
                     arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
-                    complexity: "O(1) for what it runs",
-                    summary: "Loads a library of functions.",
+                    complexity: "Depends on the library.",
+                    summary: "Loads a function library on all nodes.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
                     body: .write(functionLoad, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "restore", "serialized-value [FLUSH | APPEND | REPLACE]",
                     arity: -3, [.write, .denyOOM, .noScript], [.scripting], group: .scripting, since: "7.0.0",
                     complexity: "O(N) for N libraries",
-                    summary: "Loads what FUNCTION DUMP returned.",
+                    summary: "Loads libraries from a FUNCTION DUMP payload.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
                     body: .write(functionRestore, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "stats", arity: 2, [.noScript, .allowBusy], [.scripting], group: .scripting, since: "7.0.0",
                     complexity: "O(1)",
-                    summary: "Tells how many libraries and functions there are.",
+                    summary: "Returns the number of libraries and functions.",
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
                     kind: .functionStats,
                     body: .read(functionStats, reply: .replicated, work: .argumentsAndReply)),

@@ -15,7 +15,7 @@ package struct AbsentCommands: Sendable {
                     + "cluster|failover cluster|flushslots cluster|forget cluster|meet cluster|replicate cluster|reset "
                     + "cluster|saveconfig cluster|set-config-epoch cluster|setslot"),
             reason:
-                "the nodes hold the same data, so no slots are moved; `kvctl member` adds and removes nodes, `kvctl transfer-leader` hands leadership on"
+                "Every node holds all keys, so slots never move. Use `kvctl member` to add or remove nodes, and `kvctl transfer-leader` to change the leader."
         ),
         AbsentCommands(
             topic: "Redis Sentinel",
@@ -23,7 +23,7 @@ package struct AbsentCommands: Sendable {
                 "sentinel|config sentinel|debug sentinel|failover sentinel|flushconfig sentinel|info-cache "
                     + "sentinel|is-master-down-by-addr sentinel|monitor sentinel|pending-scripts sentinel|remove sentinel|reset "
                     + "sentinel|set sentinel|simulate-failure"),
-            reason: "the nodes look after each other; `kvctl transfer-leader` hands leadership on"),
+            reason: "Raft handles failover. Use `kvctl transfer-leader` to change the leader."),
     ]
 
     private static func words(_ text: String) -> [String] { text.split(separator: " ").map(String.init) }

@@ -143,7 +143,7 @@ package struct CommandFamily: Sendable {
         CommandFamily(
             group: .pubsub, title: "Pub/Sub", file: "pubsub.md",
             example: """
-                > PUBLISH news "nobody hears it"
+                > PUBLISH news "no subscribers yet"
                 (integer) 0
                 > SUBSCRIBE news
                 1) "subscribe"
@@ -207,7 +207,7 @@ package struct CommandFamily: Sendable {
                 1) "{user:1}:name"
                 """,
             notes: [
-                "Programs that are set up for Redis Cluster work here: [how](../../guides/sentinel-and-cluster.md)."
+                "Redis Cluster clients work with Coracle. See [Sentinel and Cluster clients](../../guides/sentinel-and-cluster.md)."
             ]),
         CommandFamily(
             group: .sentinel, title: "Redis Sentinel", file: "sentinel.md",
@@ -217,7 +217,7 @@ package struct CommandFamily: Sendable {
                 2) "7000"
                 """,
             notes: [
-                "Programs that are set up for Redis Sentinel work here: [how](../../guides/sentinel-and-cluster.md)."
+                "Sentinel clients work with Coracle. See [Sentinel and Cluster clients](../../guides/sentinel-and-cluster.md)."
             ]),
         CommandFamily(
             group: .server, title: "Server", file: "server.md",
@@ -231,7 +231,7 @@ package struct CommandFamily: Sendable {
                 (integer) 0
                 """),
         CommandFamily(
-            group: .coracle, title: "Coracle's own", file: "coracle.md",
+            group: .coracle, title: "Coracle extensions", file: "coracle.md",
             example: """
                 > CL.THROTTLE login:Ada 2 10 60
                 1) (integer) 0
@@ -256,12 +256,15 @@ package struct CommandFamily: Sendable {
                 4) (integer) 2
                 """,
             notes: [
-                "**KV.ONCE.** Behind MULTI, `KV.ONCE id EXEC` carries out the whole transaction once. Ids are remembered for a while",
-                "([limits](../limits.md)); [programs](../../guides/failover.md#application-patterns) that use it.", "",
-                "**KV.SUBSCRIBE.** The messages of a channel are numbered: 1, 2, 3 and so on. The fourth element of the reply is the number, the",
-                "*offset*, of the first message that comes. Messages look as SUBSCRIBE's and don't carry theirs: count on from there. After a break ask",
-                "`FROM` the one behind the last that was dealt with; then nothing is missed, and nothing comes twice. `FROM 0` begins with the oldest that is",
-                "kept. Where some are gone, a message on the channel `__kv__:gap` comes first: `17 news` says that the next one of `news` is number 17.",
+                "**KV.ONCE** makes a write safe to retry. After MULTI, `KV.ONCE id EXEC` executes the whole transaction at most once. The cluster",
+                "remembers IDs for a [limited time](../limits.md). See [Retries](../../guides/retries.md).", "",
+                "**KV.SUBSCRIBE** resumes a subscription. Each message of a channel has an *offset*: 1, 2, 3 and so on. The fourth element of the",
+                "reply is the offset of the first message that you will receive. Messages have the same format as with SUBSCRIBE and don't include",
+                "their offset, so count them. After a disconnect, pass `FROM` the offset after the last message that you processed, and no message",
+                "is missed or repeated. `FROM 0` starts at the oldest retained message. If some messages are no longer retained, a message on the",
+                "channel `__kv__:gap` arrives first: `17 news` means that the next message on `news` has offset 17. See",
+                "[Subscriptions](../../guides/subscriptions.md).", "",
+                "**CL.THROTTLE** is described in [its own reference](../throttle.md).",
             ]),
     ]
 }

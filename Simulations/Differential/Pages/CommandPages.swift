@@ -1,6 +1,6 @@
 import Database
 
-/// docs/reference/commands.md and a page for each family under docs/reference/commands, made from the command table, the known
+/// docs/reference/commands.md and a page for each family under docs/reference/commands, generated from the command table, the known
 /// differences and the examples of `CommandFamily`.
 package struct CommandPages {
     /// A page and its text.
@@ -28,8 +28,8 @@ package struct CommandPages {
     private static func index(_ families: [(family: CommandFamily, commands: [Command])]) -> String {
         var lines = [
             "# Commands", "",
-            "Every command of this build. Replies are Redis 7.2's, byte for byte, except where a page names a row of",
-            "[differences.md](differences.md). These pages are made from the command table; a test keeps them current and runs their examples.",
+            "Coracle supports the commands below. Replies match Redis 7.2 byte for byte, except as listed in",
+            "[Differences from Redis](differences.md). These pages are generated from the command table, and a test runs their examples.",
             "", "| Family | Commands |", "|---|---|",
         ]
         for (family, commands) in families {
@@ -37,9 +37,9 @@ package struct CommandPages {
             lines.append("| [\(family.title)](commands/\(family.file)) | \(names) |")
         }
         lines += [
-            "", "## Not here", "",
-            "What Redis 7.2 has beyond these is answered with `ERR unknown command` or `ERR unknown subcommand`, as Redis answers words that it",
-            "does not know. A command stands for all its subcommands.", "", "| About | Commands | Why |", "|---|---|---|",
+            "", "## Unsupported commands", "",
+            "These Redis 7.2 commands return `ERR unknown command` or `ERR unknown subcommand`. A few others, such as MIGRATE and REPLICAOF,",
+            "appear above but are marked as not supported on their pages.", "", "| Topic | Commands | Reason |", "|---|---|---|",
         ]
         for absent in AbsentCommands.all {
             let names = absent.names.map { "`" + words(of: $0) + "`" }
@@ -52,10 +52,12 @@ package struct CommandPages {
         var lines = ["# \(family.title)", ""]
         if !family.example.isEmpty { lines += ["```", family.example, "```", ""] }
         lines += [
-            "*Where*: a `write` goes through the log, a `read` is linearizable on every node, `local` is answered by the node that has the",
-            "connection. *Since* is the version that brought the command. *Arity* counts the command's own words; a negative one is the",
-            "least number.", "",
-            "| Command | What it does | Where | Complexity | Since | Arity | Differs |", "|---|---|---|---|---|---|---|",
+            "- *Type*: a `write` goes through the Raft log. A `read` is linearizable on every node. A `local` command is handled by the node",
+            "  that the client is connected to, called \"this node\" below.",
+            "- *Since*: the \(family.group == .coracle ? "" : "Redis ")version that introduced the command.",
+            "- *Arity*: the number of arguments, including the command's name. A negative arity is a minimum.", "",
+            "| Command | Description | Type | Complexity | Since | Arity | Differences from Redis |",
+            "|---|---|---|---|---|---|---|",
         ]
         for command in commands {
             lines.append(row(command))
@@ -68,19 +70,19 @@ package struct CommandPages {
 
     private static func row(_ command: Command) -> String {
         let without = command.definition.readsWithout.map { "\($0)".uppercased() }
-        let places: [String] =
+        let types: [String] =
             switch command.scope {
-            case .write: ["write"] + (without.isEmpty ? [] : ["read without " + without.joined(separator: " and ")])
+            case .write: ["write"] + (without.isEmpty ? [] : ["or read without " + without.joined(separator: " and ")])
             case .read: ["read"]
             case .local: command.isContainer ? [] : ["local"]
             }
         let differences = KnownDifference.all.filter { !$0.isOfVersions && $0.commands.contains(command.fullName) }
-            .map { "[\($0.name)](../differences.md)" }.joined(separator: ", ")
+            .map { "[\($0.name)](../differences.md#edge-cases-in-replies)" }.joined(separator: ", ")
         let definition = command.definition
         let syntax = ArgumentSyntax.text(command.syntax)
         let cells = [
             "`\(name(of: command))`" + (syntax.isEmpty ? "" : " `" + escaped(syntax) + "`"), escaped(definition.summary),
-            places.joined(separator: ", "), escaped(definition.complexity), definition.since, "\(command.arity)", differences,
+            types.joined(separator: ", "), escaped(definition.complexity), definition.since, "\(command.arity)", differences,
         ]
         return "| " + cells.joined(separator: " | ") + " |"
     }

@@ -10,11 +10,11 @@ enum AccessCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "acl", arity: -2, [], group: .server, since: "6.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about users and their rights.", version: .third,
+            summary: "Manages users and their permissions.", version: .third,
             subcommands: [
                 CommandDefinition(
                     "cat", "[category]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(N) for N commands",
-                    summary: "Lists the categories, or the commands of one."),
+                    summary: "Lists the ACL categories, or the commands in one category."),
                 CommandDefinition(
                     "deluser", "username...", arity: -3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
                     summary: "Deletes users and closes their connections, on all nodes.",
@@ -22,40 +22,40 @@ enum AccessCommands {
                 CommandDefinition(
                     "dryrun", "username command [arg...]", arity: -4, admin, group: .server, since: "7.0.0",
                     complexity: "O(N) for N rules",
-                    summary: "Says whether a user may run a command, without running it.", access: .dryRun,
+                    summary: "Checks whether a user has permission to run a command, without running it.", access: .dryRun,
                     body: .read(dryRun, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "genpass", "[bits:i]", arity: -2, usual, group: .server, since: "6.0.0", complexity: "O(1)",
                     summary: "Returns a random password."),
                 CommandDefinition(
                     "getuser", "username", arity: 3, admin, group: .server, since: "6.0.0", complexity: "O(N) for N rules",
-                    summary: "Returns the rules of a user.",
+                    summary: "Returns a user's ACL rules.",
                     body: .read(getUser, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "6.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Lists the users with their rules.",
+                    summary: "Lists all users with their ACL rules.",
                     body: .read(list, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "load", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Replaces the users of the cluster with those in the answering node's file."),
+                    summary: "Replaces the cluster's users with those in this node's ACL file."),
                 CommandDefinition(
                     "log", "[count:i | RESET]", arity: -2, admin, group: .server, since: "6.0.0",
                     complexity: "O(N) for N entries",
-                    summary: "Lists what the answering node's clients were refused lately."),
+                    summary: "Lists recent authentication and permission failures on this node."),
                 CommandDefinition(
                     "save", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Writes the users to the answering node's file.", kind: .aclSave),
+                    summary: "Writes the users to this node's ACL file.", kind: .aclSave),
                 CommandDefinition(
                     "setuser", "username [rule...]", arity: -3, admin, group: .server, since: "6.0.0",
                     complexity: "O(N) for N rules",
-                    summary: "Makes or changes a user, on all nodes.", access: .setUser,
+                    summary: "Creates or modifies a user, on all nodes.", access: .setUser,
                     body: .write(setUser, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "users", arity: 2, admin, group: .server, since: "6.0.0", complexity: "O(N) for N users",
-                    summary: "Lists the names of the users.",
+                    summary: "Lists all user names.",
                     body: .read(names, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "whoami", arity: 2, usual, group: .server, since: "6.0.0", complexity: "O(1)",

@@ -12,13 +12,13 @@ extension BitmapCommands {
             arity: -2, [.write, .denyOOM], [.bitmap],
             keys: [.key(1, [.readWrite, .access, .update, .variableFlags])], variableKeyFlags: bitfieldKeyFlags, group: .bitmap,
             since: "3.2.0", complexity: "O(1) for each operation",
-            summary: "Reads, sets and counts up integers of any width at any bits of a string.",
+            summary: "Reads, sets and increments integer fields at any bit offset of a string.",
             body: .write(bitfield, reply: .short, work: .growth)),
         CommandDefinition(
             "bitfield_ro", "key:k [GET (encoding offset:i)++]",
             arity: -2, [.readonly, .fast], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
             since: "6.0.0", complexity: "O(1) for each operation",
-            summary: "Reads integers of any width at any bits of a string.",
+            summary: "Reads integer fields at any bit offset of a string.",
             body: .read(bitfieldRo, reply: .replicated, work: .argumentsAndReply)),
     ]
 

@@ -9,14 +9,14 @@ extension BitmapCommands {
         CommandDefinition(
             "bitcount", "key:k [start:i end:i [BYTE | BIT]]",
             arity: -2, [.readonly], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
-            since: "2.6.0", complexity: "O(N) for N bytes looked at",
-            summary: "Counts the bits that are set in a string, or in a range of its bytes or bits.",
+            since: "2.6.0", complexity: "O(N) for N bytes examined",
+            summary: "Counts the 1 bits in a string, or in a byte or bit range of it.",
             body: .read(bitcount, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "bitpos", "key:k bit:i [start:i [end:i [BYTE | BIT]]]",
             arity: -3, [.readonly], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
-            since: "2.8.7", complexity: "O(N) for N bytes looked at",
-            summary: "Finds the first bit that is set, or not set, in a string or in a range of it.",
+            since: "2.8.7", complexity: "O(N) for N bytes examined",
+            summary: "Returns the position of the first 1 or 0 bit in a string, or in a range of it.",
             body: .read(bitpos, reply: .replicated, work: .argumentsAndReply)),
     ]
 

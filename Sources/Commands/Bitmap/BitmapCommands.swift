@@ -12,18 +12,18 @@ enum BitmapCommands {
             arity: -4, [.write, .denyOOM], [.bitmap],
             keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], group: .bitmap, since: "2.6.0",
             complexity: "O(N) for N bytes of all sources",
-            summary: "Stores the bits of several strings combined with AND, OR or XOR, or of one with NOT.",
+            summary: "Combines strings with bitwise AND, OR, XOR or NOT and stores the result.",
             body: .write(bitop, reply: .short, work: .allKeys)),
         CommandDefinition(
             "getbit", "key:k offset:i",
             arity: 3, [.readonly, .fast], [.bitmap], keys: [.key(1, [.readOnly, .access])], group: .bitmap,
-            since: "2.2.0", complexity: "O(1)", summary: "Returns one bit of a string; behind the end all are 0.",
+            since: "2.2.0", complexity: "O(1)", summary: "Returns the bit at an offset of a string, or 0 past its end.",
             body: .read(getbit, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "setbit", "key:k offset:i value:i",
             arity: 4, [.write, .denyOOM], [.bitmap], keys: [.key(1, [.readWrite, .access, .update])],
-            group: .bitmap, since: "2.2.0", complexity: "O(1), and O(N) where the string grows to N bytes",
-            summary: "Sets or clears one bit of a string and returns the bit before.",
+            group: .bitmap, since: "2.2.0", complexity: "O(1), or O(N) if the string grows to N bytes",
+            summary: "Sets the bit at an offset of a string and returns its previous value.",
             body: .write(setbit, reply: .short, work: .growth)),
     ]
 

@@ -7,7 +7,7 @@ extension ClusterCommands {
         CommandDefinition(
             "kv.set-parameter", "(parameter value)...",
             arity: -3, [.write, .admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Sets parameters of the whole cluster; CONFIG SET does it where the parameter is one.",
+            summary: "Sets cluster-wide parameters. CONFIG SET calls it for those parameters.",
             access: .setParameter,
             body: .write(setParameter, reply: .short, work: .argumentsAndReply))
     ]

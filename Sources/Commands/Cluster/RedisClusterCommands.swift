@@ -10,21 +10,21 @@ enum RedisClusterCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "asking", arity: 1, [.fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",
-            summary: "Changes nothing: no slot is on its way from one node to another.", kind: .clusterConnectionMode),
+            summary: "Has no effect, because slots never migrate.", kind: .clusterConnectionMode),
         CommandDefinition(
             "cluster", arity: -2, [], group: .cluster, since: "3.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands for clients of Redis Cluster.", kind: .cluster,
+            summary: "Describes the cluster to Redis Cluster clients.", kind: .cluster,
             subcommands: [
                 CommandDefinition(
                     "count-failure-reports", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N nodes", summary: "Counts the nodes that have no link with a node."),
+                    complexity: "O(N) for N nodes", summary: "Counts the nodes that are disconnected from a given node."),
                 CommandDefinition(
                     "countkeysinslot", "slot:i", arity: 3, [.stale], group: .cluster, since: "3.0.0",
                     complexity: "O(N) for N keys of the database", summary: "Counts the keys in a hash slot.", version: .third,
                     body: .read(countKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
                     "getkeysinslot", "slot:i count:i", arity: 4, [.stale], group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N keys of the database", summary: "Returns keys in a hash slot.",
+                    complexity: "O(N) for N keys of the database", summary: "Lists keys in a hash slot.",
                     tips: ["nondeterministic_output"], version: .third,
                     body: .read(getKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
@@ -38,37 +38,37 @@ enum RedisClusterCommands {
                     complexity: "O(N) for N bytes of the key", summary: "Returns the hash slot of a key.", kind: .keySlot),
                 CommandDefinition(
                     "links", arity: 2, says, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the connections with the other nodes.", tips: ["nondeterministic_output"]),
+                    summary: "Lists this node's connections to its peers.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "myid", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(1)",
-                    summary: "Returns the node's name."),
+                    summary: "Returns this node's Redis Cluster ID."),
                 CommandDefinition(
                     "myshardid", arity: 2, says, group: .cluster, since: "7.2.0", complexity: "O(1)",
-                    summary: "Returns the name of the one shard.", tips: ["nondeterministic_output"]),
+                    summary: "Returns the ID of the only shard.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "nodes", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the nodes that take clients, as lines.", tips: ["nondeterministic_output"]),
+                    summary: "Lists the nodes that serve clients, one per line.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "replicas", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "5.0.0",
-                    complexity: "O(N) for N nodes", summary: "Lists the replicas of a node, as lines.",
+                    complexity: "O(N) for N nodes", summary: "Lists the replicas of a node, in the format of `CLUSTER NODES`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "shards", arity: 2, says, group: .cluster, since: "7.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the one shard with its nodes.", tips: ["nondeterministic_output"]),
+                    summary: "Lists the only shard and its nodes.", tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "slaves", "node-id", arity: 3, [.admin, .stale], group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N nodes", summary: "The same as `CLUSTER REPLICAS`.",
+                    complexity: "O(N) for N nodes", summary: "An alias of `CLUSTER REPLICAS`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "slots", arity: 2, says, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
-                    summary: "Lists the one range of slots with its nodes.", tips: ["nondeterministic_output"]),
+                    summary: "Lists the only slot range and its nodes.", tips: ["nondeterministic_output"]),
             ]),
         CommandDefinition(
             "readonly", arity: 1, [.loading, .stale, .fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",
-            summary: "Changes nothing: every node serves every read, and none is stale.", kind: .clusterConnectionMode),
+            summary: "Has no effect, because every node serves linearizable reads.", kind: .clusterConnectionMode),
         CommandDefinition(
             "readwrite", arity: 1, [.loading, .stale, .fast], [.connection], group: .cluster, since: "3.0.0", complexity: "O(1)",
-            summary: "Changes nothing: every node serves every read, and none is stale.", kind: .clusterConnectionMode),
+            summary: "Has no effect, because every node serves linearizable reads.", kind: .clusterConnectionMode),
     ]
 
     private static func countKeys(_ execution: Execution) {

@@ -7,84 +7,86 @@ enum ConnectionCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "client", arity: -2, [], group: .connection, since: "2.4.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about client connections.", kind: .client,
+            summary: "Inspects and manages client connections.", kind: .client,
             subcommands: [
                 CommandDefinition(
                     "caching", "(YES | NO)",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.0.0",
-                    complexity: "O(1)", summary: "Says whether the keys that the next command reads are tracked."),
+                    complexity: "O(1)", summary: "Turns tracking on or off for the keys that the next command reads."),
                 CommandDefinition(
                     "getname", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "2.6.9",
                     complexity: "O(1)", summary: "Returns the name of the connection."),
                 CommandDefinition(
                     "getredir", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.0.0",
-                    complexity: "O(1)", summary: "Returns the connection that invalidation messages are redirected to."),
+                    complexity: "O(1)",
+                    summary: "Returns the ID of the client that receives this connection's invalidation messages."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], [.connection], group: .connection, since: "5.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "id", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "5.0.0",
-                    complexity: "O(1)", summary: "Returns the number of the connection."),
+                    complexity: "O(1)", summary: "Returns the connection's client ID."),
                 CommandDefinition(
                     "info", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.2.0",
-                    complexity: "O(1)", summary: "Returns facts about the connection.", tips: ["nondeterministic_output"]),
+                    complexity: "O(1)", summary: "Returns the connection's state and statistics.",
+                    tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "kill", "(ip:port | (filter value)...)",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
-                    complexity: "O(N) for N connections of the node", summary: "Closes connections."),
+                    complexity: "O(N) for N connections of the node", summary: "Closes matching connections on this node."),
                 CommandDefinition(
                     "list", "[TYPE type] [ID client-id:i...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
-                    complexity: "O(N) for N connections of the node", summary: "Lists the connections of the answering node.",
+                    complexity: "O(N) for N connections of the node", summary: "Lists this node's client connections.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
                     "no-evict", "(ON | OFF)",
                     arity: 3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection,
-                    since: "7.0.0", complexity: "O(1)", summary: "Says whether the connection may be closed when memory is short."
+                    since: "7.0.0", complexity: "O(1)", summary: "Sets whether the connection is exempt from client eviction."
                 ),
                 CommandDefinition(
                     "no-touch", "(ON | OFF)",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "7.2.0",
-                    complexity: "O(1)", summary: "Says whether reads of the connection count as use of a key."),
+                    complexity: "O(1)", summary: "Sets whether the connection's reads leave the idle time of keys unchanged."),
                 CommandDefinition(
                     "pause", "timeout:i [WRITE | ALL]",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "3.0.0",
-                    complexity: "O(1)", summary: "Holds the commands of the clients of the answering node."),
+                    complexity: "O(1)", summary: "Pauses all commands, or only writes, of this node's clients."),
                 CommandDefinition(
                     "reply", "(ON | OFF | SKIP)",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "3.2.0",
-                    complexity: "O(1)", summary: "Turns replies to the connection off and on."),
+                    complexity: "O(1)", summary: "Turns the connection's replies on or off, or skips the next one."),
                 CommandDefinition(
                     "setinfo", "(LIB-NAME libname | LIB-VER libver)",
                     arity: 4, [.noScript, .loading, .stale], [.connection], group: .connection, since: "7.2.0",
-                    complexity: "O(1)", summary: "Tells the name and version of the client library."),
+                    complexity: "O(1)", summary: "Records the name or version of the client library."),
                 CommandDefinition(
                     "setname", "connection-name",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "2.6.9",
-                    complexity: "O(1)", summary: "Names the connection."),
+                    complexity: "O(1)", summary: "Sets the name of the connection."),
                 CommandDefinition(
                     "tracking",
                     "(ON | OFF) [REDIRECT client-id:i] [PREFIX prefix++] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
                     arity: -3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.0.0",
-                    complexity: "O(1), with OFF O(N) for N prefixes",
-                    summary: "Tells the connection when keys change that it has read, so that it can keep them."),
+                    complexity: "O(1); OFF is O(N) for N prefixes",
+                    summary: "Turns invalidation messages for client-side caching on or off."),
                 CommandDefinition(
                     "trackinginfo", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.2.0",
-                    complexity: "O(1)", summary: "Returns whether keys are tracked for the connection."),
+                    complexity: "O(1)", summary: "Returns the connection's tracking settings."),
                 CommandDefinition(
                     "unblock", "client-id:i [TIMEOUT | ERROR]",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection,
                     since: "5.0.0",
-                    complexity: "O(1)", summary: "Ends the wait of a blocked connection of the answering node.",
+                    complexity: "O(1)", summary: "Unblocks a client of this node that is waiting in a blocking command.",
                     body: .write(clientUnblock, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "unpause", arity: 2, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "6.2.0",
-                    complexity: "O(1)", summary: "Ends CLIENT PAUSE."),
+                    complexity: "O(1)", summary: "Resumes the clients paused by CLIENT PAUSE."),
             ]),
         CommandDefinition(
             "auth", "[username] password",
             arity: -2, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "1.0.0", complexity: "O(1)", summary: "Logs the connection in as a user; without a name as default."),
+            since: "1.0.0", complexity: "O(1)", summary: "Logs in as the given user, or as the user `default`."),
         CommandDefinition(
             "echo", "message",
             arity: 2, [.loading, .stale, .fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
@@ -93,23 +95,23 @@ enum ConnectionCommands {
             "hello", "[protover:i [AUTH (username password)] [SETNAME clientname]]",
             arity: -1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
             since: "6.0.0", complexity: "O(1)",
-            summary: "Shakes hands: chooses the protocol version, authenticates, names the connection."),
+            summary: "Selects the protocol version, and optionally authenticates and names the connection."),
         CommandDefinition(
             "ping", "[message]",
             arity: -1, [.fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
-            summary: "Answers PONG, or its argument.", tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
+            summary: "Returns PONG, or its argument.", tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
             kind: .ping),
         CommandDefinition(
             "quit", arity: -1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "1.0.0", complexity: "O(1)", summary: "Closes the connection after the replies before it.",
+            since: "1.0.0", complexity: "O(1)", summary: "Closes the connection once earlier replies are sent.",
             deprecation: CommandDeprecation(since: "7.2.0", replacement: "just closing the connection")),
         CommandDefinition(
             "reset", arity: 1, [.noScript, .loading, .stale, .fast, .noAuth, .allowBusy], [.connection], group: .connection,
-            since: "6.2.0", complexity: "O(1)", summary: "Takes the connection back to how it began."),
+            since: "6.2.0", complexity: "O(1)", summary: "Restores the connection's initial state."),
         CommandDefinition(
             "select", "index:i",
             arity: 2, [.loading, .stale, .fast], [.connection], group: .connection, since: "1.0.0", complexity: "O(1)",
-            summary: "Chooses the database of the connection.", kind: .select),
+            summary: "Selects the connection's database.", kind: .select),
     ]
 
     /// CLIENT UNBLOCK: unblocks a connection of the same node. It goes through the log, because blocked commands are replicated.

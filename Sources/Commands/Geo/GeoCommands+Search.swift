@@ -29,7 +29,7 @@ extension GeoCommands {
                 + "[STORE key:k | STOREDIST key:k]",
             arity: -6, [.write, .denyOOM], [.geo], keys: [.key(1, [.readOnly, .access])] + targets(from: 6),
             group: .geo, since: "3.2.0", complexity: searchComplexity,
-            summary: "Finds members within a distance of a position; the old form of GEOSEARCH.", access: .radius,
+            summary: "Finds members within a radius of a position. Superseded by GEOSEARCH.", access: .radius,
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"),
             readsWithout: ["store", "storedist"],
@@ -39,7 +39,7 @@ extension GeoCommands {
             "key:k longitude:d latitude:d radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC]",
             arity: -6, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo,
             since: "3.2.10", complexity: searchComplexity,
-            summary: "Finds members within a distance of a position, and stores nothing.",
+            summary: "Finds members within a radius of a position (read-only).",
             deprecation: CommandDeprecation(since: "6.2.0", replacement: "`GEOSEARCH` with the `BYRADIUS` argument"),
             body: .read(georadiusRo, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
@@ -48,7 +48,7 @@ extension GeoCommands {
                 + "[STORE key:k | STOREDIST key:k]",
             arity: -5, [.write, .denyOOM], [.geo],
             keys: [.key(1, [.readOnly, .access])] + targets(from: 5), group: .geo, since: "3.2.0", complexity: searchComplexity,
-            summary: "Finds members within a distance of a member; the old form of GEOSEARCH.", access: .radiusByMember,
+            summary: "Finds members within a radius of another member. Superseded by GEOSEARCH.", access: .radiusByMember,
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"),
             readsWithout: ["store", "storedist"],
@@ -57,21 +57,21 @@ extension GeoCommands {
             "georadiusbymember_ro", "key:k member radius:d \(unit) \(with) [COUNT (count:i [ANY])] [ASC | DESC]",
             arity: -5, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo,
             since: "3.2.10", complexity: searchComplexity,
-            summary: "Finds members within a distance of a member, and stores nothing.",
+            summary: "Finds members within a radius of another member (read-only).",
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments"),
             body: .read(georadiusbymemberRo, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "geosearch", "key:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] \(with)",
             arity: -7, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "6.2.0",
-            complexity: searchComplexity, summary: "Finds members in a circle or a rectangle.",
+            complexity: searchComplexity, summary: "Finds members inside a circle or a box.",
             body: .read(geosearch, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "geosearchstore",
             "destination:k source:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] [STOREDIST]",
             arity: -8, [.write, .denyOOM], [.geo],
             keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], group: .geo, since: "6.2.0",
-            complexity: searchComplexity, summary: "Stores the members in a circle or a rectangle.",
+            complexity: searchComplexity, summary: "Finds members inside a circle or a box and stores them in a key.",
             body: .write(geosearchstore, reply: .short, work: .argumentsAndReply)),
     ]
 

@@ -11,17 +11,17 @@ enum GeoCommands {
             "geoadd", "key:k [NX | XX] [CH] (longitude:d latitude:d member)...",
             arity: -5, [.write, .denyOOM], [.geo], keys: [.key(1, [.readWrite, .update])], group: .geo, since: "3.2.0",
             complexity: "O(log N) for each member",
-            summary: "Adds members with longitude and latitude, or moves members that are there.",
+            summary: "Adds members at a longitude and latitude, or updates their positions.",
             body: .write(geoadd, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "geodist", "key:k member1 member2 [M | KM | FT | MI]",
             arity: -4, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "3.2.0",
-            complexity: "O(1)", summary: "Returns the distance of two members.",
+            complexity: "O(1)", summary: "Returns the distance between two members.",
             body: .read(geodist, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "geohash", "key:k [member...]",
             arity: -2, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "3.2.0",
-            complexity: "O(1) for each member", summary: "Returns the geohash texts of members.",
+            complexity: "O(1) for each member", summary: "Returns the positions of members as geohashes.",
             body: .read(geohash, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "geopos", "key:k [member...]",

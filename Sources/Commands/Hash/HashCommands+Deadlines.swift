@@ -8,32 +8,34 @@ extension HashCommands {
     static let deadlineDefinitions: [CommandDefinition] = [
         setter(
             "hexpire", "key:k seconds:i [NX | XX | GT | LT] FIELDS (numfields:i field...)",
-            "Sets the time to live of fields in seconds.", hexpire),
+            "Sets the TTL of hash fields in seconds.", hexpire),
         setter(
             "hexpireat", "key:k unix-time-seconds:t [NX | XX | GT | LT] FIELDS (numfields:i field...)",
-            "Sets the deadline of fields in seconds since 1970.", hexpireat),
+            "Sets the expiry time of hash fields, as Unix time in seconds.", hexpireat),
         getter(
-            "hexpiretime", "key:k FIELDS (numfields:i field...)", "Returns the deadlines of fields in seconds since 1970.", [],
+            "hexpiretime", "key:k FIELDS (numfields:i field...)",
+            "Returns the expiry time of hash fields, as Unix time in seconds.", [],
             hexpiretime),
         CommandDefinition(
             "hpersist", "key:k FIELDS (numfields:i field...)",
             arity: -5, [.write, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
-            since: "7.4.0", complexity: "O(N) for N fields", summary: "Drops the deadlines of fields.",
+            since: "7.4.0", complexity: "O(N) for N fields", summary: "Removes the TTL of hash fields.",
             body: .write(hpersist, reply: .short, work: .argumentsAndReply)),
         setter(
             "hpexpire", "key:k milliseconds:i [NX | XX | GT | LT] FIELDS (numfields:i field...)",
-            "Sets the time to live of fields in milliseconds.", hpexpire),
+            "Sets the TTL of hash fields in milliseconds.", hpexpire),
         setter(
             "hpexpireat", "key:k unix-time-milliseconds:t [NX | XX | GT | LT] FIELDS (numfields:i field...)",
-            "Sets the deadline of fields in milliseconds since 1970.", hpexpireat),
+            "Sets the expiry time of hash fields, as Unix time in milliseconds.", hpexpireat),
         getter(
-            "hpexpiretime", "key:k FIELDS (numfields:i field...)", "Returns the deadlines of fields in milliseconds since 1970.",
+            "hpexpiretime", "key:k FIELDS (numfields:i field...)",
+            "Returns the expiry time of hash fields, as Unix time in milliseconds.",
             [], hpexpiretime),
         getter(
-            "hpttl", "key:k FIELDS (numfields:i field...)", "Returns how many milliseconds fields have to live.",
+            "hpttl", "key:k FIELDS (numfields:i field...)", "Returns the remaining TTL of hash fields in milliseconds.",
             ["nondeterministic_output"], hpttl),
         getter(
-            "httl", "key:k FIELDS (numfields:i field...)", "Returns how many seconds fields have to live.",
+            "httl", "key:k FIELDS (numfields:i field...)", "Returns the remaining TTL of hash fields in seconds.",
             ["nondeterministic_output"], httl),
     ]
 
@@ -42,7 +44,7 @@ extension HashCommands {
     ) -> CommandDefinition {
         CommandDefinition(
             name, syntax, arity: -6, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
-            since: "7.4.0", complexity: "O(log N) for each field, of N with a deadline", summary: summary,
+            since: "7.4.0", complexity: "O(log N) per field, for N fields with a TTL", summary: summary,
             body: .write(body, reply: .short, work: .argumentsAndReply))
     }
 

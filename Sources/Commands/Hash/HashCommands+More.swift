@@ -10,26 +10,26 @@ extension HashCommands {
             arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .access, .update])],
             group: .hash, since: "2.0.0",
             complexity: "O(1)",
-            summary: "Adds an integer to the integer in a field; an absent field counts as 0.",
+            summary: "Adds an integer to a hash field. A missing field counts as 0.",
             body: .write(hincrby, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "hincrbyfloat", "key:k field increment:d",
             arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .access, .update])],
             group: .hash, since: "2.6.0",
             complexity: "O(1)",
-            summary: "Adds a floating-point number to the number in a field; an absent field counts as 0.",
+            summary: "Adds a floating-point number to a hash field. A missing field counts as 0.",
             body: .write(hincrbyfloat, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "hrandfield", "key:k [count:i [WITHVALUES]]",
             arity: -2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "6.2.0",
             complexity: "O(N) for N fields returned, times the logarithm of the hash's size",
-            summary: "Returns fields chosen at random.", tips: ["nondeterministic_output"],
+            summary: "Returns random fields of a hash.", tips: ["nondeterministic_output"],
             body: .read(hrandfield, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hscan", "key:k \(ArgumentSyntax.scan) [NOVALUES]",
             arity: -3, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.8.0",
-            complexity: "O(1) for a call, O(N) for a whole scan of N fields",
-            summary: "Returns some of a hash's fields and where to go on.", tips: ["nondeterministic_output"],
+            complexity: "O(1) per call, O(N) for a full scan of N fields",
+            summary: "Returns a batch of a hash's fields and values, and the next cursor.", tips: ["nondeterministic_output"],
             body: .read(hscan, reply: .replicated, work: .scan)),
     ]
 

@@ -11,19 +11,19 @@ enum HashCommands {
             "hdel", "key:k field...",
             arity: -3, [.write, .fast], [.hash], keys: [.key(1, [.readWrite, .delete])], group: .hash, since: "2.0.0",
             complexity: "O(N) for N fields",
-            summary: "Removes fields from a hash; the key goes with the last one.",
+            summary: "Removes fields from a hash, and deletes the hash if it becomes empty.",
             body: .write(hdel, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "hexists", "key:k field",
             arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "2.0.0",
             complexity: "O(1)",
-            summary: "Tells whether a hash has a field.",
+            summary: "Checks whether a hash contains a field.",
             body: .read(hexists, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hget", "key:k field",
             arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
             complexity: "O(1)",
-            summary: "Returns the value of a field.",
+            summary: "Returns the value of a hash field.",
             body: .read(hget, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hgetall", "key:k",
@@ -35,7 +35,7 @@ enum HashCommands {
             "hkeys", "key:k",
             arity: 2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
             complexity: "O(N) for N fields",
-            summary: "Returns all fields of a hash.", tips: ["nondeterministic_output_order"],
+            summary: "Returns the field names of a hash.", tips: ["nondeterministic_output_order"],
             body: .read(hkeys, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hlen", "key:k",
@@ -46,8 +46,8 @@ enum HashCommands {
         CommandDefinition(
             "hmget", "key:k field...",
             arity: -3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
-            complexity: "O(N) for N fields asked for",
-            summary: "Returns the values of several fields.",
+            complexity: "O(N) for N fields requested",
+            summary: "Returns the values of several hash fields.",
             body: .read(hmget, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hmset", "key:k (field value)...",
@@ -62,26 +62,26 @@ enum HashCommands {
             arity: -4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash,
             since: "2.0.0",
             complexity: "O(N) for N fields",
-            summary: "Sets fields of a hash; returns how many are new.",
+            summary: "Sets fields of a hash and returns the number of new fields.",
             body: .write(hset, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "hsetnx", "key:k field value",
             arity: 4, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .insert])], group: .hash,
             since: "2.0.0",
             complexity: "O(1)",
-            summary: "Sets a field that is not there yet.",
+            summary: "Sets a hash field unless it already exists.",
             body: .write(hsetnx, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "hstrlen", "key:k field",
             arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "3.2.0",
             complexity: "O(1)",
-            summary: "Returns the length of a field's value.",
+            summary: "Returns the length of a hash field's value in bytes.",
             body: .read(hstrlen, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "hvals", "key:k",
             arity: 2, [.readonly], [.hash], keys: [.key(1, [.readOnly, .access])], group: .hash, since: "2.0.0",
             complexity: "O(N) for N fields",
-            summary: "Returns the values of all fields.", tips: ["nondeterministic_output_order"],
+            summary: "Returns the values of all fields of a hash.", tips: ["nondeterministic_output_order"],
             body: .read(hvals, reply: .replicated, work: .argumentsAndReply)),
     ]
 

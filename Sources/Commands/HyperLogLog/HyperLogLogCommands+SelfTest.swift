@@ -8,7 +8,7 @@ extension HyperLogLogCommands {
         CommandDefinition(
             "pfselftest", arity: 1, [.admin], [.hyperloglog], group: .hyperloglog, since: "2.8.9",
             complexity: "O(1), with a large constant",
-            summary: "Checks on values of its own that registers keep what they are given and that estimates are near enough.",
+            summary: "Runs a self-test of the HyperLogLog registers and estimates.",
             traits: [.system],
             body: .read(pfselftest, reply: .replicated, work: .registers))
     ]

@@ -11,20 +11,20 @@ enum HyperLogLogCommands {
             "pfadd", "key:k [element...]",
             arity: -2, [.write, .denyOOM, .fast], [.hyperloglog], keys: [.key(1, [.readWrite, .insert])],
             group: .hyperloglog, since: "2.8.9", complexity: "O(1) for each element",
-            summary: "Adds elements to a HyperLogLog; makes the key when it is absent.",
+            summary: "Adds elements to a HyperLogLog, creating it if needed.",
             body: .write(pfadd, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "pfcount", "key:k...",
             arity: -2, [.readonly, .mayReplicate], [.hyperloglog],
             keys: [.keys(from: 1, [.readWrite, .access])], group: .hyperloglog, since: "2.8.9",
             complexity: "O(1) for one key, with a large constant when it has changed; O(N) for N keys",
-            summary: "Estimates how many different elements one or several HyperLogLogs have seen together.",
+            summary: "Estimates the number of distinct elements in the union of one or more HyperLogLogs.",
             body: .read(pfcount, reply: .replicated, work: .registers)),
         CommandDefinition(
             "pfdebug", "subcommand key:k",
             arity: 3, [.write, .denyOOM, .admin], [.hyperloglog], keys: [.key(2, [.readWrite, .access])],
             group: .hyperloglog, since: "2.8.9", complexity: "O(1), with a large constant",
-            summary: "Shows the inside of a HyperLogLog: GETREG, DECODE, ENCODING, TODENSE.", traits: [.system],
+            summary: "Inspects or converts a HyperLogLog's encoding: GETREG, DECODE, ENCODING, TODENSE.", traits: [.system],
             body: .write(pfdebug, reply: .short, work: .registers)),
         CommandDefinition(
             "pfmerge", "destkey:k [sourcekey:k...]",

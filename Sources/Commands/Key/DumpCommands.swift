@@ -8,7 +8,7 @@ enum DumpCommands {
         CommandDefinition(
             "dump", "key:k",
             arity: 2, [.readonly], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic, since: "2.6.0",
-            complexity: "O(N) for a value of N bytes", summary: "Returns the value of a key in Redis's file format.",
+            complexity: "O(N) for a value of N bytes", summary: "Serializes a key's value in Redis's RDB format.",
             tips: ["nondeterministic_output"],
             body: .read(dump, reply: .replicated, work: .firstKey)),
         CommandDefinition(
@@ -16,12 +16,12 @@ enum DumpCommands {
             "host port:i key:k destination-db:i timeout:i [COPY] [REPLACE] [AUTH password] [AUTH2 "
                 + "(username password)] [KEYS key:k...]",
             arity: -6, [], [.keyspace, .dangerous], group: .generic, since: "2.6.0", complexity: "O(1)",
-            summary: "Refused: a node speaks only to the nodes of its cluster.", access: .migrate),
+            summary: "Not supported: a node connects only to the nodes of its own cluster.", access: .migrate),
         CommandDefinition(
             "restore", "key:k ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]",
             arity: -4, [.write, .denyOOM], [.keyspace, .dangerous], keys: [.key(1, [.overwrite, .update])],
             group: .generic, since: "2.6.0", complexity: "O(N) for a value of N bytes, O(N*log(N)) for sorted sets",
-            summary: "Makes a key of a value that DUMP returned.",
+            summary: "Creates a key from a DUMP payload.",
             body: .write(restore, reply: .short, work: .result)),
     ]
 

@@ -8,48 +8,48 @@ enum ExpiryCommands {
         CommandDefinition(
             "expire", "key:k seconds:i [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
-            since: "1.0.0", complexity: "O(1)", summary: "Sets the time to live of a key in seconds.",
+            since: "1.0.0", complexity: "O(1)", summary: "Sets a key's TTL in seconds.",
             body: .write(expire, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "expireat", "key:k unix-time-seconds:t [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
-            since: "1.2.0", complexity: "O(1)", summary: "Sets the deadline of a key in seconds since 1970.",
+            since: "1.2.0", complexity: "O(1)", summary: "Sets a key's expiry time, as Unix time in seconds.",
             body: .write(expireat, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "expiretime", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
-            since: "7.0.0", complexity: "O(1)", summary: "Returns the deadline of a key in seconds since 1970.",
+            since: "7.0.0", complexity: "O(1)", summary: "Returns a key's expiry time, as Unix time in seconds.",
             body: .read(expiretime, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "persist", "key:k",
             arity: 2, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
-            since: "2.2.0", complexity: "O(1)", summary: "Drops the deadline of a key.",
+            since: "2.2.0", complexity: "O(1)", summary: "Removes a key's TTL.",
             body: .write(persist, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "pexpire", "key:k milliseconds:i [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
-            since: "2.6.0", complexity: "O(1)", summary: "Sets the time to live of a key in milliseconds.",
+            since: "2.6.0", complexity: "O(1)", summary: "Sets a key's TTL in milliseconds.",
             body: .write(pexpire, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "pexpireat", "key:k unix-time-milliseconds:t [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
-            since: "2.6.0", complexity: "O(1)", summary: "Sets the deadline of a key in milliseconds since 1970.",
+            since: "2.6.0", complexity: "O(1)", summary: "Sets a key's expiry time, as Unix time in milliseconds.",
             body: .write(pexpireat, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "pexpiretime", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
-            since: "7.0.0", complexity: "O(1)", summary: "Returns the deadline of a key in milliseconds since 1970.",
+            since: "7.0.0", complexity: "O(1)", summary: "Returns a key's expiry time, as Unix time in milliseconds.",
             body: .read(pexpiretime, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "pttl", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
-            since: "2.6.0", complexity: "O(1)", summary: "Returns how many milliseconds a key has to live.",
+            since: "2.6.0", complexity: "O(1)", summary: "Returns a key's remaining TTL in milliseconds.",
             tips: ["nondeterministic_output"],
             body: .read(pttl, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "ttl", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
-            since: "1.0.0", complexity: "O(1)", summary: "Returns how many seconds a key has to live.",
+            since: "1.0.0", complexity: "O(1)", summary: "Returns a key's remaining TTL in seconds.",
             tips: ["nondeterministic_output"],
             body: .read(ttl, reply: .replicated, work: .argumentsAndReply)),
     ]

@@ -7,17 +7,17 @@ extension KeyCommands {
     static let objectDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "object", arity: -2, [], group: .generic, since: "2.2.3", complexity: "Depends on the subcommand.",
-            summary: "Commands about how values are kept.",
+            summary: "Inspects how values are stored.",
             subcommands: [
                 CommandDefinition(
                     "encoding", "key:k",
                     arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
-                    complexity: "O(1)", summary: "Names the encoding of a value.", tips: ["nondeterministic_output"],
+                    complexity: "O(1)", summary: "Returns the encoding of a key's value.", tips: ["nondeterministic_output"],
                     body: .read(objectEncoding, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "freq", "key:k",
                     arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns how often a key is used, where that is counted.",
+                    complexity: "O(1)", summary: "Returns a key's access frequency on this node. Needs an LFU eviction policy.",
                     tips: ["nondeterministic_output"],
                     body: .read(objectFrequency, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
@@ -27,13 +27,13 @@ extension KeyCommands {
                 CommandDefinition(
                     "idletime", "key:k",
                     arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
-                    complexity: "O(1)", summary: "Returns the seconds since a key was last used on the answering node.",
+                    complexity: "O(1)", summary: "Returns the seconds since a key was last accessed on this node.",
                     tips: ["nondeterministic_output"],
                     body: .read(objectIdleTime, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
                     "refcount", "key:k",
                     arity: 3, [.readonly], [.keyspace], keys: [.key(2, [.readOnly])], group: .generic, since: "2.2.3",
-                    complexity: "O(1)", summary: "Returns the number of references to a value.",
+                    complexity: "O(1)", summary: "Returns the reference count of a key's value.",
                     tips: ["nondeterministic_output"],
                     body: .read(objectReferenceCount, reply: .replicated, work: .argumentsAndReply)),
             ])

@@ -14,8 +14,8 @@ extension KeyCommands {
         CommandDefinition(
             "scan", "\(ArgumentSyntax.scan) [TYPE type]",
             arity: -2, [.readonly], [.keyspace], group: .generic, since: "2.8.0",
-            complexity: "O(1) for a step, O(N) for all of N keys",
-            summary: "Walks through the keys in steps, from cursor to cursor.",
+            complexity: "O(1) per call, O(N) for a full scan of N keys",
+            summary: "Returns a batch of keys and the next cursor.",
             tips: ["nondeterministic_output", "request_policy:special"],
             body: .read(scan, reply: .replicated, work: .scan)),
     ]

@@ -9,8 +9,8 @@ extension ListCommands {
         CommandDefinition(
             "lpos", "key:k element [RANK rank:i] [COUNT num-matches:i] [MAXLEN len:i]",
             arity: -3, [.readonly], [.list], keys: [.key(1, [.readOnly, .access])], group: .list, since: "6.0.6",
-            complexity: "O(N) for N elements looked at",
-            summary: "Returns where elements equal to a given one are.",
+            complexity: "O(N) for N elements examined",
+            summary: "Returns the indexes at which an element occurs in a list.",
             body: .read(lpos, reply: .replicated, work: .argumentsAndReply))
     ]
 

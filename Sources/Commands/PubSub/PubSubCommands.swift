@@ -10,28 +10,28 @@ enum PubSubCommands {
         CommandDefinition(
             "kv.subscribe", "channel [FROM offset:i]",
             arity: -2, listens, group: .coracle, since: "0.2.0",
-            complexity: "O(N) for N messages that come again",
-            summary: "Listens to a channel, from one of the messages on that are still kept.", access: .channel,
+            complexity: "O(N) for N messages replayed",
+            summary: "Subscribes to a channel and replays retained messages from a given position.", access: .channel,
             body: .write(subscribeFrom, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "psubscribe", "pattern:p...",
             arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
-            summary: "Listens to all channels that match patterns.", access: .patterns,
+            summary: "Subscribes to all channels that match the given patterns.", access: .patterns,
             body: .write(subscribeToPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "publish", "channel message",
             arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], group: .pubsub, since: "2.0.0",
-            complexity: "O(N+M) for N receivers and M patterns that anybody listens to",
-            summary: "Sends a message to whoever listens to a channel, at any node.", kind: .publish, access: .channel,
+            complexity: "O(N+M) for N subscribers and M subscribed patterns",
+            summary: "Sends a message to a channel's subscribers on all nodes.", kind: .publish, access: .channel,
             body: .write(publish, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "pubsub", arity: -2, [], group: .pubsub, since: "2.8.0", complexity: "Depends on the subcommand.",
-            summary: "Tells who listens to what.",
+            summary: "Inspects channels and subscriptions.",
             subcommands: [
                 CommandDefinition(
                     "channels", "[pattern:p]",
                     arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels",
-                    summary: "Returns the channels that anybody listens to.",
+                    summary: "Lists the channels that have subscribers.",
                     body: .read(channels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .pubsub, since: "6.2.0", complexity: "O(1)",
@@ -39,55 +39,55 @@ enum PubSubCommands {
                     body: .read(help, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "numpat", arity: 2, asks, group: .pubsub, since: "2.8.0", complexity: "O(1)",
-                    summary: "Returns the number of patterns that anybody listens to.",
+                    summary: "Counts the patterns that have subscribers.",
                     body: .read(patternCount, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "numsub", "[channel...]",
-                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels asked for",
-                    summary: "Returns how many listen to channels, patterns apart.",
+                    arity: -2, asks, group: .pubsub, since: "2.8.0", complexity: "O(N) for N channels requested",
+                    summary: "Counts the subscribers of each given channel, excluding pattern subscribers.",
                     body: .read(channelSubscribers, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "shardchannels", "[pattern:p]",
                     arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N shard channels",
-                    summary: "Returns the shard channels that anybody listens to.",
+                    summary: "Lists the shard channels that have subscribers.",
                     body: .read(shardChannels, reply: .replicated, work: .subscriptions)),
                 CommandDefinition(
                     "shardnumsub", "[shardchannel...]",
-                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels asked for",
-                    summary: "Returns how many listen to shard channels.",
+                    arity: -2, asks, group: .pubsub, since: "7.0.0", complexity: "O(N) for N channels requested",
+                    summary: "Counts the subscribers of each given shard channel.",
                     body: .read(shardSubscribers, reply: .replicated, work: .argumentsAndReply)),
             ]),
         CommandDefinition(
             "punsubscribe", "[pattern:p...]",
             arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N patterns",
-            summary: "Listens to patterns no more.", access: .plain,
+            summary: "Unsubscribes from patterns.", access: .plain,
             body: .write(unsubscribeFromPatterns, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "spublish", "shardchannel message",
             arity: 3, [.pubsub, .loading, .stale, .fast, .mayReplicate], keys: [.key(1, .notKey)], group: .pubsub,
-            since: "7.0.0", complexity: "O(N) for N receivers",
-            summary: "Sends a message to whoever listens to a shard channel, at any node.",
+            since: "7.0.0", complexity: "O(N) for N subscribers",
+            summary: "Sends a message to a shard channel's subscribers on all nodes.",
             kind: .shardPublish, access: .channel,
             body: .write(publishToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "ssubscribe", "shardchannel...",
             arity: -2, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
-            complexity: "O(N) for N channels", summary: "Listens to shard channels.", access: .channels,
+            complexity: "O(N) for N channels", summary: "Subscribes to shard channels.", access: .channels,
             body: .write(subscribeToShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "subscribe", "channel...",
             arity: -2, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
-            summary: "Listens to channels.", access: .channels,
+            summary: "Subscribes to channels.", access: .channels,
             body: .write(subscribe, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "sunsubscribe", "[shardchannel...]",
             arity: -1, listens, keys: [.keys(from: 1, .notKey)], group: .pubsub, since: "7.0.0",
-            complexity: "O(N) for N channels", summary: "Listens to shard channels no more.", access: .plain,
+            complexity: "O(N) for N channels", summary: "Unsubscribes from shard channels.", access: .plain,
             body: .write(unsubscribeFromShard, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "unsubscribe", "[channel...]",
             arity: -1, listens, group: .pubsub, since: "2.0.0", complexity: "O(N) for N channels",
-            summary: "Listens to channels no more.", access: .plain,
+            summary: "Unsubscribes from channels.", access: .plain,
             body: .write(unsubscribe, reply: .short, work: .argumentsAndReply)),
     ]
 

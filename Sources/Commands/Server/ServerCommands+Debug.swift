@@ -7,7 +7,7 @@ extension ServerCommands {
     static let debugDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "debug", arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "Depends on the subcommand.", summary: "Commands for tests and diagnosis.", hidesSubcommands: true,
+            complexity: "Depends on the subcommand.", summary: "Provides testing and diagnostic tools.", hidesSubcommands: true,
             traits: [.system],
             subcommands: [
                 CommandDefinition(
@@ -17,7 +17,7 @@ extension ServerCommands {
                 CommandDefinition(
                     "digest-value", "[key:k...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for N keys", summary: "Returns digests of the values of keys.",
+                    complexity: "O(N) for N keys", summary: "Returns a digest of each given key's value.",
                     body: .read(debugDigestValue, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
@@ -25,26 +25,27 @@ extension ServerCommands {
                 CommandDefinition(
                     "object", "key:k",
                     arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(1)", summary: "Returns how a value is kept.",
+                    complexity: "O(1)", summary: "Describes how a key's value is stored.",
                     body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
                     "protocol", "type",
                     arity: 3, [.admin, .loading, .stale], group: .server, since: "3.0.0", complexity: "O(1)",
-                    summary: "Replies with a value of a type, for tests of clients.",
+                    summary: "Returns a sample reply of the given RESP type, for testing clients.",
                     body: .read(debugProtocol, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "reload", "[option...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-                    complexity: "O(N) for all data", summary: "Writes the state, reads it back and compares."),
+                    complexity: "O(N) for all data",
+                    summary: "Reloads this node's state from disk and compares it with the state in memory."),
                 CommandDefinition(
                     "set-active-expire", "value:i",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-                    complexity: "O(1)", summary: "Turns the removal of expired keys at the end of log entries off and on.",
+                    complexity: "O(1)", summary: "Turns active expiry on or off for the whole cluster.",
                     body: .write(debugSetActiveExpire, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "sleep", "seconds:d",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
-                    summary: "Stops the node for some seconds."),
+                    summary: "Delays this connection for the given seconds. The node keeps running."),
             ])
     ]
 

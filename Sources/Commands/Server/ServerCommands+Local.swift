@@ -5,14 +5,14 @@ extension ServerCommands {
     static let localDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "bgrewriteaof", arity: 1, [.admin, .noScript, .noAsyncLoading], group: .server, since: "1.0.0", complexity: "O(1)",
-            summary: "Begins a state file of the answering node, which lets the older part of its log go."),
+            summary: "Starts writing a state file (Raft snapshot) on this node, so that its log can be compacted."),
         CommandDefinition(
             "bgsave", "[SCHEDULE]",
             arity: -1, [.admin, .noScript, .noAsyncLoading], group: .server, since: "1.0.0", complexity: "O(1)",
-            summary: "Begins a state file of the answering node."),
+            summary: "Starts writing a state file (Raft snapshot) on this node."),
         CommandDefinition(
             "command", arity: -1, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
-            complexity: "O(N) for N commands", summary: "Returns what is known of all commands.",
+            complexity: "O(N) for N commands", summary: "Returns the arity, flags and key positions of every command.",
             tips: ["nondeterministic_output_order"], kind: .command,
             subcommands: [
                 CommandDefinition(
@@ -21,18 +21,19 @@ extension ServerCommands {
                 CommandDefinition(
                     "docs", "[command-name...]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
-                    complexity: "O(N) for N commands", summary: "Documents commands.", tips: ["nondeterministic_output_order"],
+                    complexity: "O(N) for N commands", summary: "Returns the documentation of commands.",
+                    tips: ["nondeterministic_output_order"],
                     kind: .commandDocs),
                 CommandDefinition(
                     "getkeys", "command [arg...]",
                     arity: -4, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
-                    complexity: "O(N) for N arguments", summary: "Finds the keys in the arguments of a command.",
+                    complexity: "O(N) for N arguments", summary: "Lists the keys that a given command line would access.",
                     kind: .commandGetKeys),
                 CommandDefinition(
                     "getkeysandflags", "command [arg...]",
                     arity: -4, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
                     complexity: "O(N) for N arguments",
-                    summary: "Finds the keys in the arguments of a command, and what is done to them.",
+                    summary: "Lists the keys that a given command line would access, with their access flags.",
                     kind: .commandGetKeysAndFlags),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], [.connection], group: .server, since: "5.0.0", complexity: "O(1)",
@@ -40,62 +41,64 @@ extension ServerCommands {
                 CommandDefinition(
                     "info", "[command-name...]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "2.8.13",
-                    complexity: "O(N) for N commands", summary: "Returns what is known of some commands.",
+                    complexity: "O(N) for N commands",
+                    summary: "Returns the arity, flags and key positions of the given commands.",
                     tips: ["nondeterministic_output_order"], kind: .commandInfo),
                 CommandDefinition(
                     "list", "[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern:p)]",
                     arity: -2, [.loading, .stale], [.connection], group: .server, since: "7.0.0",
-                    complexity: "O(N) for N commands", summary: "Lists the names of commands.",
+                    complexity: "O(N) for N commands", summary: "Lists command names.",
                     tips: ["nondeterministic_output_order"], kind: .commandList),
             ]),
         CommandDefinition(
             "config", arity: -2, [], group: .server, since: "2.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about configuration.",
+            summary: "Reads and changes configuration parameters.",
             subcommands: [
                 CommandDefinition(
                     "get", "parameter...",
                     arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
-                    complexity: "O(N) for N parameters", summary: "Returns parameters whose names match patterns."),
+                    complexity: "O(N) for N parameters",
+                    summary: "Returns the configuration parameters that match the given patterns."),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "5.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "resetstat", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
-                    complexity: "O(1)", summary: "Sets counters of INFO back to zero."),
+                    complexity: "O(1)", summary: "Resets the counters in INFO."),
                 CommandDefinition(
                     "rewrite", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.0",
-                    complexity: "O(1)", summary: "Writes the parameters to the configuration file."),
+                    complexity: "O(1)", summary: "Not supported: kvd never writes its configuration file."),
                 CommandDefinition(
                     "set", "(parameter value)...",
                     arity: -4, [.admin, .noScript, .loading, .stale], group: .server, since: "2.0.0",
-                    complexity: "O(N) for N parameters", summary: "Sets parameters.",
+                    complexity: "O(N) for N parameters", summary: "Changes configuration parameters at run time.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .configSet),
             ]),
         CommandDefinition(
             "failover", "[TO (host port:i [FORCE])] [ABORT] [TIMEOUT milliseconds:i]",
             arity: -1, [.admin, .noScript, .loading, .stale], group: .server, since: "6.2.0",
-            complexity: "O(1)", summary: "Refused: KV.TRANSFER-LEADER hands leadership on.", kind: .failover),
+            complexity: "O(1)", summary: "Not supported: use KV.TRANSFER-LEADER.", kind: .failover),
         CommandDefinition(
             "info", "[section...]",
             arity: -1, [.loading, .stale], [.dangerous], group: .server, since: "1.0.0", complexity: "O(1)",
-            summary: "Returns facts and figures about the server.",
+            summary: "Returns this node's status and metrics.",
             tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
         CommandDefinition(
             "lastsave", arity: 1, [.loading, .stale, .fast], [.admin, .dangerous], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Returns when the answering node wrote its newest state file.",
+            complexity: "O(1)", summary: "Returns the Unix time of this node's latest state file.",
             tips: ["nondeterministic_output"]),
         CommandDefinition(
             "latency", arity: -2, [], group: .server, since: "2.8.13",
-            complexity: "Depends on the subcommand.", summary: "Commands about delays of the answering node.",
+            complexity: "Depends on the subcommand.", summary: "Reports latency spikes on this node.",
             subcommands: [
                 CommandDefinition(
                     "doctor", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Explains the delays that were seen.",
+                    complexity: "O(1)", summary: "Explains the recorded latency spikes.",
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "graph", "event",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Draws the delays of an event.",
+                    complexity: "O(1)", summary: "Draws an ASCII graph of an event's latency spikes.",
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "2.8.13",
@@ -103,114 +106,116 @@ extension ServerCommands {
                 CommandDefinition(
                     "histogram", "[command...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "7.0.0",
-                    complexity: "O(N) for N commands", summary: "Returns how long commands took, as cumulative counts.",
+                    complexity: "O(N) for N commands", summary: "Returns a cumulative latency histogram for each command.",
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "history", "event",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Returns the delays of an event.",
+                    complexity: "O(1)", summary: "Returns the recorded latency spikes of an event.",
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "latest", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Returns the newest delay of each event.",
+                    complexity: "O(1)", summary: "Returns the latest latency spike of each event.",
                     tips: ["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"]),
                 CommandDefinition(
                     "reset", "[event...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.13",
-                    complexity: "O(1)", summary: "Forgets delays.",
+                    complexity: "O(1)", summary: "Clears the recorded latency spikes.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
             ]),
         CommandDefinition(
             "lolwut", "[VERSION version:i]",
             arity: -1, [.readonly, .fast], group: .server, since: "5.0.0",
-            complexity: "O(1)", summary: "Shows a boat."),
+            complexity: "O(1)", summary: "Draws a boat."),
         CommandDefinition(
             "module", arity: -2, [], group: .server, since: "4.0.0",
-            complexity: "Depends on the subcommand.", summary: "Commands about modules, of which there are none.",
+            complexity: "Depends on the subcommand.", summary: "Exists for compatibility. Modules are not supported.",
             subcommands: [
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "5.0.0",
                     complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns the loaded modules: there are none.",
+                    complexity: "O(1)", summary: "Returns an empty list, because modules are not supported.",
                     tips: ["nondeterministic_output_order"]),
                 CommandDefinition(
                     "load", "path [arg...]",
                     arity: -3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Refused: a node loads no code."),
+                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
                 CommandDefinition(
                     "loadex", "path [argument...]",
                     arity: -3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "7.0.0",
-                    complexity: "O(1)", summary: "Refused: a node loads no code."),
+                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
                 CommandDefinition(
                     "unload", "name",
                     arity: 3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Refused: a node loads no code."),
+                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
             ]),
         CommandDefinition(
             "monitor", arity: 1, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
-            summary: "Shows every command that the answering node takes from its clients."),
+            summary: "Streams every command that this node receives from its clients."),
         CommandDefinition(
             "psync", "replicationid offset:i",
             arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "2.8.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol),
+            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.", kind: .replicationProtocol),
         CommandDefinition(
             "replconf", "[argument...]",
             arity: -1, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol, traits: [.system]),
+            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.", kind: .replicationProtocol,
+            traits: [.system]),
         CommandDefinition(
             "replicaof", "(host | NO) (port | ONE)",
             arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "5.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft."),
+            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft."),
         CommandDefinition(
             "role", arity: 1, [.noScript, .loading, .stale, .fast], [.admin, .dangerous], group: .server, since: "2.8.12",
-            complexity: "O(1)", summary: "Returns the role of the node."),
+            complexity: "O(1)", summary: "Returns this node's replication role."),
         CommandDefinition(
             "save", arity: 1, [.admin, .noScript, .noAsyncLoading, .noMulti], group: .server, since: "1.0.0",
-            complexity: "O(N) for all data", summary: "Writes a state file of the answering node and waits for it."),
+            complexity: "O(N) for all data",
+            summary: "Writes a state file (Raft snapshot) on this node and replies when it is complete."),
         CommandDefinition(
             "shutdown", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]",
             arity: -1, [.admin, .noScript, .loading, .stale, .noMulti, .allowBusy], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Ends the answering node; what was acknowledged is durable already."),
+            complexity: "O(1)", summary: "Shuts down this node. Acknowledged writes are already durable."),
         CommandDefinition(
             "slaveof", "(host | NO) (port | ONE)",
             arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.",
+            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.",
             deprecation: CommandDeprecation(since: "5.0.0", replacement: "`REPLICAOF`")),
         CommandDefinition(
             "slowlog", arity: -2, [], group: .server, since: "2.2.12",
-            complexity: "Depends on the subcommand.", summary: "Commands about slow commands of the answering node.",
+            complexity: "Depends on the subcommand.", summary: "Inspects this node's slow log.",
             subcommands: [
                 CommandDefinition(
                     "get", "[count:i]",
                     arity: -2, [.admin, .loading, .stale], group: .server, since: "2.2.12",
-                    complexity: "O(N) for N entries", summary: "Returns the slowest commands of the answering node.",
+                    complexity: "O(N) for N entries", summary: "Returns the latest entries of this node's slow log.",
                     tips: ["request_policy:all_nodes", "nondeterministic_output"]),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "6.2.0",
                     complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "len", arity: 2, [.admin, .loading, .stale], group: .server, since: "2.2.12",
-                    complexity: "O(1)", summary: "Returns the number of entries of the slow log.",
+                    complexity: "O(1)", summary: "Counts the entries in this node's slow log.",
                     tips: ["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"]),
                 CommandDefinition(
                     "reset", arity: 2, [.admin, .loading, .stale], group: .server, since: "2.2.12",
-                    complexity: "O(1)", summary: "Forgets the entries of the slow log.",
+                    complexity: "O(1)", summary: "Clears this node's slow log.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"]),
             ]),
         CommandDefinition(
             "sync", arity: 1, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
-            complexity: "O(1)", summary: "Refused: nodes replicate by Raft.", kind: .replicationProtocol),
+            complexity: "O(1)", summary: "Not supported: nodes replicate through Raft.", kind: .replicationProtocol),
         CommandDefinition(
             "wait", "numreplicas:i timeout:i",
             arity: 3, [], [.connection], group: .generic, since: "3.0.0", complexity: "O(1)",
-            summary: "Waits until writes are on other nodes; every acknowledged write is on a majority already.",
+            summary: "Waits for writes to reach replicas. Acknowledged writes are already on a quorum.",
             tips: ["request_policy:all_shards", "response_policy:agg_min"], kind: .wait, traits: [.noScriptInVersion1]),
         CommandDefinition(
             "waitaof", "numlocal:i numreplicas:i timeout:i",
             arity: 4, [.noScript], [.connection], group: .generic, since: "7.2.0", complexity: "O(1)",
-            summary: "Waits until writes are on disks; every acknowledged write is on those of a majority already.",
+            summary: "Waits for writes to be fsynced. Acknowledged writes are already fsynced on a quorum.",
             tips: ["request_policy:all_shards", "response_policy:agg_min"]),
     ]
 

@@ -6,32 +6,32 @@ extension ServerCommands {
     static let memoryDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "memory", arity: -2, [], group: .server, since: "4.0.0",
-            complexity: "Depends on the subcommand.", summary: "Commands about memory.",
+            complexity: "Depends on the subcommand.", summary: "Inspects memory usage.",
             subcommands: [
                 CommandDefinition(
                     "doctor", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Explains what is wrong with memory, if anything is.",
+                    complexity: "O(1)", summary: "Reports memory problems, if there are any.",
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "4.0.0",
                     complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "malloc-stats", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns what the allocator tells of itself.",
+                    complexity: "O(1)", summary: "Replies that allocator statistics are not available.",
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
                 CommandDefinition(
                     "purge", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(N) for N dropped entries, at most 200,000",
-                    summary: "Frees memory of dropped data at once; without it that is done in steps.",
+                    complexity: "O(N) for N deleted entries, at most 200,000",
+                    summary: "Frees the memory of deleted data now instead of incrementally.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "stats", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(N) for N connections of the node", summary: "Returns what memory is used for.",
+                    complexity: "O(N) for N connections of the node", summary: "Returns a breakdown of memory usage.",
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
                 CommandDefinition(
                     "usage", "key:k [SAMPLES count:i]",
                     arity: -3, [.readonly], keys: [.key(2, [.readOnly])], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns the memory that a key and its value take.",
+                    complexity: "O(1)", summary: "Returns the bytes of memory used by a key and its value.",
                     body: .read(memoryUsage, reply: .nodeSpecific, work: .argumentsAndReply)),
             ])
     ]

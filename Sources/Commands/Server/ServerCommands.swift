@@ -9,19 +9,19 @@ enum ServerCommands {
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "dbsize", arity: 1, [.readonly, .fast], [.keyspace], group: .server, since: "1.0.0",
-            complexity: "O(1), and O(N) for N keys that are due and not yet removed",
-            summary: "Counts the keys of the database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
+            complexity: "O(1), plus O(N) for N expired keys not yet removed",
+            summary: "Counts the keys in the selected database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
             body: .read(dbsize, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "flushall", "[ASYNC | SYNC]",
             arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
-            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of all databases.",
+            complexity: "O(1): memory is freed incrementally afterwards", summary: "Deletes all keys in all databases.",
             tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
             body: .write(flushall, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "flushdb", "[ASYNC | SYNC]",
             arity: -1, [.write], [.keyspace, .dangerous], group: .server, since: "1.0.0",
-            complexity: "O(1): memory is freed in steps afterwards", summary: "Drops all keys of the database.",
+            complexity: "O(1): memory is freed incrementally afterwards", summary: "Deletes all keys in the selected database.",
             tips: ["request_policy:all_shards", "response_policy:all_succeeded"],
             body: .write(flushdb, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
@@ -31,7 +31,7 @@ enum ServerCommands {
             body: .write(swapdb, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "time", arity: 1, [.loading, .stale, .fast], group: .server, since: "2.6.0", complexity: "O(1)",
-            summary: "Returns the time in seconds and microseconds.", tips: ["nondeterministic_output"],
+            summary: "Returns the Unix time in seconds and microseconds.", tips: ["nondeterministic_output"],
             body: .read(time, reply: .replicated, work: .argumentsAndReply)),
     ]
 

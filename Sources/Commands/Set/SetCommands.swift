@@ -12,7 +12,7 @@ enum SetCommands {
             arity: -3, [.write, .denyOOM, .fast], [.set], keys: [.key(1, [.readWrite, .insert])], group: .set,
             since: "1.0.0",
             complexity: "O(N) for N members",
-            summary: "Adds members to a set; returns how many are new.",
+            summary: "Adds members to a set and returns the number of new members.",
             body: .write(sadd, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "scard", "key:k",
@@ -24,7 +24,7 @@ enum SetCommands {
             "sismember", "key:k member",
             arity: 3, [.readonly, .fast], [.set], keys: [.key(1, [.readOnly])], group: .set, since: "1.0.0",
             complexity: "O(1)",
-            summary: "Tells whether a set has a member.",
+            summary: "Checks whether a set contains a member.",
             body: .read(sismember, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "smembers", "key:k",
@@ -36,8 +36,8 @@ enum SetCommands {
             "smismember", "key:k member...",
             arity: -3, [.readonly, .fast], [.set], keys: [.key(1, [.readOnly, .access])], group: .set,
             since: "6.2.0",
-            complexity: "O(N) for N members asked for",
-            summary: "Tells of several members whether a set has them.",
+            complexity: "O(N) for N members requested",
+            summary: "Checks whether a set contains each of several members.",
             body: .read(smismember, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "smove", "source:k destination:k member",
@@ -51,25 +51,25 @@ enum SetCommands {
             arity: -2, [.write, .fast], [.set], keys: [.key(1, [.readWrite, .access, .delete])], group: .set,
             since: "1.0.0",
             complexity: "O(N) for N members returned",
-            summary: "Removes and returns members chosen at random.", tips: ["nondeterministic_output"],
+            summary: "Pops random members from a set.", tips: ["nondeterministic_output"],
             body: .write(spop, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "srandmember", "key:k [count:i]",
             arity: -2, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "1.0.0",
             complexity: "O(N) for N members returned, times the logarithm of the set's size",
-            summary: "Returns members chosen at random.", tips: ["nondeterministic_output"],
+            summary: "Returns random members of a set.", tips: ["nondeterministic_output"],
             body: .read(srandmember, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "srem", "key:k member...",
             arity: -3, [.write, .fast], [.set], keys: [.key(1, [.readWrite, .delete])], group: .set, since: "1.0.0",
             complexity: "O(N) for N members",
-            summary: "Removes members from a set; the key goes with the last one.",
+            summary: "Removes members from a set, and deletes the set if it becomes empty.",
             body: .write(srem, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "sscan", "key:k \(ArgumentSyntax.scan)",
             arity: -3, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "2.8.0",
-            complexity: "O(1) for a call, O(N) for a whole scan of N members",
-            summary: "Returns some of a set's members and where to go on.", tips: ["nondeterministic_output"],
+            complexity: "O(1) per call, O(N) for a full scan of N members",
+            summary: "Returns a batch of a set's members and the next cursor.", tips: ["nondeterministic_output"],
             body: .read(sscan, reply: .replicated, work: .scan)),
     ]
 

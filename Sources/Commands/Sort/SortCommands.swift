@@ -25,7 +25,7 @@ enum SortCommands {
                     find: .range(last: 0, step: 1, limit: 0)),
             ],
             group: .generic, since: "1.0.0", complexity: complexity,
-            summary: "Sorts a list, set or sorted set by its elements or by other keys; returns or stores the result.",
+            summary: "Sorts a list, set or sorted set by its elements or by other keys, and returns or stores the result.",
             access: .sort, readsWithout: ["store"],
             body: .write(sort, reply: .short, work: .sort)),
         CommandDefinition(
@@ -33,7 +33,7 @@ enum SortCommands {
             "key:k [BY by-pattern:p] [LIMIT (offset:i count:i)] [GET get-pattern:p++] [ASC | DESC] [ALPHA]",
             arity: -2, [.readonly], [.set, .sortedSet, .list, .dangerous],
             keys: [.key(1, [.readOnly, .access]), elements], group: .generic, since: "7.0.0", complexity: complexity,
-            summary: "Sorts a list, set or sorted set by its elements or by other keys, without storing.", access: .plain,
+            summary: "Sorts a list, set or sorted set by its elements or by other keys (read-only).", access: .plain,
             body: .read(sortReadOnly, reply: .replicated, work: .sort)),
     ]
 

@@ -9,15 +9,15 @@ extension SortedSetCommands {
             "bzmpop", "timeout:d numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
             arity: -5, [.write, .blocking], [.sortedSet], keys: [.counted(2, [.readWrite, .access, .delete])],
             group: .sortedSet, since: "7.0.0",
-            complexity: "O(K + M log N) for K keys looked at and M members returned",
-            summary: "As ZMPOP; waits for a member where there is none.",
+            complexity: "O(K + M log N) for K keys examined and M members returned",
+            summary: "Like ZMPOP, but blocks while all the sorted sets are empty.",
             body: .write(bzmpop, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "bzpopmax", "key:k... timeout:d",
             arity: -3, [.write, .fast, .blocking], [.sortedSet],
             keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .sortedSet, since: "5.0.0",
             complexity: "O(log N)",
-            summary: "Removes and returns the highest member of the first sorted set that has any, or waits for one.",
+            summary: "Pops the highest-scored member of the first non-empty sorted set, blocking while all are empty.",
             traits: [.noScriptInVersion1],
             body: .write(bzpopmax, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
@@ -25,7 +25,7 @@ extension SortedSetCommands {
             arity: -3, [.write, .fast, .blocking], [.sortedSet],
             keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], group: .sortedSet, since: "5.0.0",
             complexity: "O(log N)",
-            summary: "Removes and returns the lowest member of the first sorted set that has any, or waits for one.",
+            summary: "Pops the lowest-scored member of the first non-empty sorted set, blocking while all are empty.",
             traits: [.noScriptInVersion1],
             body: .write(bzpopmin, reply: .storedData, work: .argumentsAndReply)),
     ]

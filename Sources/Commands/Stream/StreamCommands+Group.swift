@@ -7,30 +7,30 @@ extension StreamCommands {
     static let groupDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "xgroup", arity: -2, [], group: .stream, since: "5.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands about consumer groups.",
+            summary: "Manages consumer groups.",
             subcommands: [
                 CommandDefinition(
                     "create", "key:k group (id | $) [MKSTREAM] [ENTRIESREAD entries-read:i]",
                     arity: -5, [.write, .denyOOM], [.stream], keys: [.key(2, [.readWrite, .insert])], group: .stream,
                     since: "5.0.0", complexity: "O(log N) for N groups",
-                    summary: "Makes a consumer group.",
+                    summary: "Adds a consumer group to a stream.",
                     body: .write(xgroupCreate, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "createconsumer", "key:k group consumer",
                     arity: 5, [.write, .denyOOM], [.stream], keys: [.key(2, [.readWrite, .insert])], group: .stream,
                     since: "6.2.0", complexity: "O(log N) for N consumers",
-                    summary: "Makes a consumer in a group.",
+                    summary: "Adds a consumer to a group.",
                     body: .write(xgroupCreateconsumer, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "delconsumer", "key:k group consumer",
                     arity: 5, [.write], [.stream], keys: [.key(2, [.readWrite, .delete])], group: .stream,
                     since: "5.0.0", complexity: "O(M log N) for M pending entries of the consumer",
-                    summary: "Removes a consumer and what is pending for it.",
+                    summary: "Removes a consumer and its pending entries from a group.",
                     body: .write(xgroupDelconsumer, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "destroy", "key:k group",
                     arity: 4, [.write], [.stream], keys: [.key(2, [.readWrite, .delete])], group: .stream, since: "5.0.0",
-                    complexity: "O(log N) for N groups: memory is freed in steps afterwards",
+                    complexity: "O(log N) for N groups: memory is freed incrementally afterwards",
                     summary: "Removes a consumer group.",
                     body: .write(xgroupDestroy, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
@@ -41,7 +41,7 @@ extension StreamCommands {
                     "setid", "key:k group (id | $) [ENTRIESREAD entries-read:i]",
                     arity: -5, [.write], [.stream], keys: [.key(2, [.readWrite, .update])], group: .stream, since: "5.0.0",
                     complexity: "O(log N) for N groups",
-                    summary: "Sets the last ID that was delivered to a group.",
+                    summary: "Sets a group's last delivered ID.",
                     body: .write(xgroupSetid, reply: .short, work: .argumentsAndReply)),
             ])
     ]

@@ -7,7 +7,7 @@ extension StreamCommands {
     static let infoDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "xinfo", arity: -2, [], group: .stream, since: "5.0.0", complexity: "Depends on the subcommand.",
-            summary: "Commands that tell what is known of a stream.",
+            summary: "Inspects streams, consumer groups and consumers.",
             subcommands: [
                 CommandDefinition(
                     "consumers", "key:k group",
@@ -19,7 +19,7 @@ extension StreamCommands {
                     "groups", "key:k",
                     arity: 3, [.readonly], [.stream], keys: [.key(2, [.readOnly, .access])], group: .stream, since: "5.0.0",
                     complexity: "O(N log N) for N groups",
-                    summary: "Lists the groups of a stream.",
+                    summary: "Lists the consumer groups of a stream.",
                     body: .read(xinfoGroups, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], [.stream], group: .stream, since: "5.0.0", complexity: "O(1)",
@@ -29,7 +29,7 @@ extension StreamCommands {
                     "stream", "key:k [FULL [COUNT count:i]]",
                     arity: -3, [.readonly], [.stream], keys: [.key(2, [.readOnly, .access])], group: .stream, since: "5.0.0",
                     complexity: "O(1), O(N) for N entries returned with FULL",
-                    summary: "Returns what is known of a stream.",
+                    summary: "Returns a stream's length, IDs and other metadata.",
                     body: .read(xinfoStream, reply: .replicated, work: .argumentsAndReply)),
             ])
     ]

@@ -9,14 +9,15 @@ extension StreamCommands {
             "xack", "key:k group id...",
             arity: -4, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream, since: "5.0.0",
             complexity: "O(log N) for each ID",
-            summary: "Acknowledges entries that were delivered to a consumer of a group.",
+            summary: "Acknowledges entries, which removes them from a group's pending entries.",
             body: .write(xack, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "xpending", "key:k group [[IDLE min-idle-time:i] start end count:i [consumer]]",
             arity: -3, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
             complexity:
                 "O(log N + M) for M pending entries returned or passed over, O(C log N) for the short form with C consumers",
-            summary: "Returns what is delivered and not acknowledged.", tips: ["nondeterministic_output"],
+            summary: "Lists or summarizes a group's entries that are delivered but not acknowledged.",
+            tips: ["nondeterministic_output"],
             body: .read(xpending, reply: .replicated, work: .argumentsAndReply)),
     ]
 

@@ -9,13 +9,13 @@ extension StreamCommands {
             "xrange", "key:k start end [COUNT count:i]",
             arity: -4, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
             complexity: "O(log N + M) for M entries returned",
-            summary: "Returns the entries in a range of IDs.",
+            summary: "Returns the stream entries in an ID range.",
             body: .read(xrange, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "xrevrange", "key:k end start [COUNT count:i]",
             arity: -4, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
             complexity: "O(log N + M) for M entries returned",
-            summary: "Returns the entries in a range of IDs, the last one first.",
+            summary: "Returns the stream entries in an ID range, newest first.",
             body: .read(xrevrange, reply: .replicated, work: .argumentsAndReply)),
     ]
 

@@ -14,7 +14,8 @@ extension StreamCommands {
             ],
             group: .stream, since: "5.0.0",
             complexity: "O(log N + M) for each stream, for M entries returned",
-            summary: "Returns the entries of several streams behind given IDs.", access: .streams, readsWithout: ["block"],
+            summary: "Reads the entries after given IDs from one or more streams, and can block until there are some.",
+            access: .streams, readsWithout: ["block"],
             body: .write(xread, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "xreadgroup",
@@ -26,7 +27,8 @@ extension StreamCommands {
             ],
             group: .stream, since: "5.0.0",
             complexity: "O(M log N) for each stream, for M entries returned",
-            summary: "Returns new entries, or those pending, to a consumer of a group.", access: .streams,
+            summary: "Reads new or pending entries as a consumer in a group, and can block until there are new ones.",
+            access: .streams,
             body: .write(xreadgroup, reply: .storedData, work: .argumentsAndReply)),
     ]
 

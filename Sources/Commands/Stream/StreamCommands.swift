@@ -95,13 +95,13 @@ enum StreamCommands {
             arity: -5, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
             since: "5.0.0",
             complexity: "O(1) to add, O(N) for N entries trimmed",
-            summary: "Appends an entry to a stream, which is made where it is absent.", tips: ["nondeterministic_output"],
+            summary: "Appends an entry to a stream, creating the stream if needed.", tips: ["nondeterministic_output"],
             body: .write(xadd, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "xdel", "key:k id...",
             arity: -3, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .delete])], group: .stream, since: "5.0.0",
             complexity: "O(log N) for each ID",
-            summary: "Deletes entries of a stream.",
+            summary: "Deletes stream entries by ID.",
             body: .write(xdel, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "xlen", "key:k",
@@ -114,13 +114,13 @@ enum StreamCommands {
             arity: -3, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
             since: "5.0.0",
             complexity: "O(1)",
-            summary: "Sets the last ID of a stream, for tools that move data.",
+            summary: "Sets the last ID of a stream. Intended for migration tools.",
             body: .write(xsetid, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "xtrim", "key:k \(trimming)",
             arity: -4, [.write], [.stream], keys: [.key(1, [.readWrite, .delete])], group: .stream, since: "5.0.0",
             complexity: "O(N) for N entries removed",
-            summary: "Removes entries from the front of a stream.", tips: ["nondeterministic_output"],
+            summary: "Removes the oldest entries of a stream.", tips: ["nondeterministic_output"],
             body: .write(xtrim, reply: .short, work: .argumentsAndReply)),
     ]
 

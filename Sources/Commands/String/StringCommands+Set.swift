@@ -69,29 +69,29 @@ extension StringCommands {
         CommandDefinition(
             "getex", "key:k [\(ArgumentSyntax.lifetime) | PERSIST]",
             arity: -2, [.write, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])], group: .string,
-            since: "6.2.0", complexity: "O(1)", summary: "Returns the string at a key and sets, changes or drops its deadline.",
+            since: "6.2.0", complexity: "O(1)", summary: "Returns the string at a key, and sets or removes its TTL.",
             body: .write(getex, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "psetex", "key:k milliseconds:i value",
             arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
-            since: "2.6.0", complexity: "O(1)", summary: "Sets a key to a string and its time to live in milliseconds.",
+            since: "2.6.0", complexity: "O(1)", summary: "Sets a key to a string, with a TTL in milliseconds.",
             body: .write(psetex, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "set", "key:k value [NX | XX] [GET] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
             arity: -3, [.write, .denyOOM], [.string], keys: [.key(1, [.readWrite, .access, .update, .variableFlags])],
             variableKeyFlags: setKeyFlags,
             group: .string, since: "1.0.0", complexity: "O(1)",
-            summary: "Sets a key to a string, whatever type it held; options make it conditional and set a deadline.",
+            summary: "Sets a key to a string, replacing a value of any type. Options add a condition or a TTL.",
             body: .write(set, reply: .storedDataWithGet, work: .argumentsAndReply)),
         CommandDefinition(
             "setex", "key:k seconds:i value",
             arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
-            since: "2.0.0", complexity: "O(1)", summary: "Sets a key to a string and its time to live in seconds.",
+            since: "2.0.0", complexity: "O(1)", summary: "Sets a key to a string, with a TTL in seconds.",
             body: .write(setex, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "setnx", "key:k value",
             arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.overwrite, .insert])], group: .string,
-            since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string when it is absent.",
+            since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string unless the key already exists.",
             body: .write(setnx, reply: .short, work: .argumentsAndReply)),
     ]
 

@@ -20,26 +20,26 @@ enum StringCommands {
         CommandDefinition(
             "getset", "key:k value",
             arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
-            group: .string, since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string and returns the one before.",
+            group: .string, since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string and returns the previous value.",
             deprecation: CommandDeprecation(since: "6.2.0", replacement: "`SET` with the `GET` argument"),
             body: .write(getset, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "mget", "key:k...",
             arity: -2, [.readonly, .fast], [.string], keys: [.keys(from: 1, [.readOnly, .access])], group: .string,
-            since: "1.0.0", complexity: "O(N) for N keys", summary: "Returns the strings at several keys at one moment.",
+            since: "1.0.0", complexity: "O(N) for N keys", summary: "Returns the strings at several keys, read atomically.",
             tips: ["request_policy:multi_shard"],
             body: .read(mget, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "mset", "(key:k value)...",
             arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .update])],
-            group: .string, since: "1.0.1", complexity: "O(N) for N keys", summary: "Sets several keys to strings at one moment.",
+            group: .string, since: "1.0.1", complexity: "O(N) for N keys", summary: "Sets several keys to strings atomically.",
             tips: ["request_policy:multi_shard", "response_policy:all_succeeded"],
             body: .write(mset, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "msetnx", "(key:k value)...",
             arity: -3, [.write, .denyOOM], [.string], keys: [.keys(from: 1, step: 2, [.overwrite, .insert])],
             group: .string, since: "1.0.1", complexity: "O(N) for N keys",
-            summary: "Sets several keys to strings, but only when none of them is there.",
+            summary: "Sets several keys to strings atomically, unless any of them exists.",
             tips: ["request_policy:multi_shard", "response_policy:agg_min"],
             body: .write(msetnx, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(

@@ -65,7 +65,7 @@ enum ThrottleCommands {
             "cl.throttle", "key:k max-burst:i count-per-period:i period:i [quantity:i]",
             arity: -5, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
             group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Counts a request against a rate and says whether it is within it, and how long to wait where it is not.",
+            summary: "Applies a rate limit to a request. Returns whether it is allowed and, if not, when to retry.",
             body: .write(throttle, reply: .short, work: .argumentsAndReply))
     ]
 

@@ -7,30 +7,30 @@ enum TransactionCommands {
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "multi", arity: 1, usual, [.transaction], group: .transactions, since: "1.2.0", complexity: "O(1)",
-            summary: "Begins a transaction: the commands that follow wait for EXEC."),
+            summary: "Begins a transaction. The following commands are queued until EXEC."),
         CommandDefinition(
             "exec", arity: 1, [.noScript, .loading, .stale, .skipSlowLog], [.transaction], group: .transactions, since: "1.2.0",
             complexity: "Depends on the commands of the transaction.",
-            summary: "Carries out the commands since MULTI as one.", kind: .exec),
+            summary: "Executes the queued commands atomically.", kind: .exec),
         CommandDefinition(
             "discard", arity: 1, usual, [.transaction], group: .transactions, since: "2.0.0",
-            complexity: "O(N) for N commands since MULTI", summary: "Forgets the commands since MULTI."),
+            complexity: "O(N) for N commands since MULTI", summary: "Drops the queued commands and ends the transaction."),
         CommandDefinition(
             "watch", "key:k...",
             arity: -2, usual, [.transaction], keys: [.keys(from: 1, [.readOnly])],
             group: .transactions, since: "2.2.0", complexity: "O(N) for N keys",
-            summary: "Lets the next EXEC carry out nothing if one of the keys has changed by then.", kind: .watch,
+            summary: "Watches keys, so that the next EXEC aborts if any of them has changed.", kind: .watch,
             body: .write(watch, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "unwatch", arity: 1, usual, [.transaction], group: .transactions, since: "2.2.0",
             complexity: "O(N) for N watched keys",
-            summary: "Forgets the watched keys.",
+            summary: "Stops watching all keys.",
             body: .write(unwatch, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "kv.once", "id command [arg...]",
             arity: -3, [.write, .noScript, .movableKeys, .blocking], group: .coracle, since: "0.2.0",
-            complexity: "That of the command.",
-            summary: "Carries out a command once and repeats its reply for the same id, also through another node.",
+            complexity: "Depends on the wrapped command.",
+            summary: "Executes a command at most once per ID. A retry through any node gets the original reply.",
             kind: .once, access: .once,
             body: .write(once, reply: .storedData, work: .argumentsAndReply)),
     ]

@@ -271,12 +271,15 @@ package enum CommandIntrospection {
 
     private static func help(_ reply: ReplyWriter) {
         let lines = [
-            "(no subcommand)", "    What is known of all commands.", "COUNT", "    The number of commands.",
-            "DOCS [<command-name> ...]", "    Documentation of commands.", "GETKEYS <full-command>",
-            "    The keys in the arguments of a command.", "GETKEYSANDFLAGS <full-command>",
-            "    The keys in the arguments of a command, and what is done to them.", "INFO [<command-name> ...]",
-            "    What is known of some commands.", "LIST [FILTERBY (ACLCAT <category>|MODULE <name>|PATTERN <pattern>)]",
-            "    The names of commands.",
+            "(no subcommand)", "    Return the arity, flags and key positions of every command.", "COUNT",
+            "    Count the commands.",
+            "DOCS [<command-name> ...]", "    Return the documentation of the given commands (default: all).",
+            "GETKEYS <full-command>",
+            "    List the keys that the command would access.", "GETKEYSANDFLAGS <full-command>",
+            "    List the keys that the command would access, with their access flags.", "INFO [<command-name> ...]",
+            "    Return the arity, flags and key positions of the given commands.",
+            "LIST [FILTERBY (ACLCAT <category>|MODULE <name>|PATTERN <pattern>)]",
+            "    List command names.",
         ]
         CommandHelp.reply("COMMAND", lines, reply)
     }

@@ -98,18 +98,18 @@ struct AccessCommands: LocalCommandFamily {
     }
 
     private static let accessHelp = [
-        "CAT [<category>]", "    The categories, or the commands of one.",
+        "CAT [<category>]", "    List the ACL categories, or the commands in one category.",
         "DELUSER <username> [<username> ...]", "    Delete users and close their connections, on all nodes.",
-        "DRYRUN <username> <command> [<arg> ...]", "    Say whether a user may run a command, without running it.",
-        "GENPASS [<bits>]", "    A random password, of 256 bits unless another number is given.",
-        "GETUSER <username>", "    The rules of a user.",
-        "LIST", "    All users and their rules, in ACL file format.",
-        "LOAD", "    Replace the users of the cluster with those in this node's file.",
-        "LOG [<count> | RESET]", "    Recent ACL denials on this node.",
-        "SAVE", "    Write the users to this node's file.",
-        "SETUSER <username> [<rule> ...]", "    Make or change a user, on all nodes.",
-        "USERS", "    The names of all users.",
-        "WHOAMI", "    The name of this connection's user.",
+        "DRYRUN <username> <command> [<arg> ...]", "    Check whether a user may run a command, without running it.",
+        "GENPASS [<bits>]", "    Return a random password (default: 256 bits).",
+        "GETUSER <username>", "    Return a user's ACL rules.",
+        "LIST", "    List all users and their rules, in ACL file format.",
+        "LOAD", "    Replace the cluster's users with those in this node's ACL file.",
+        "LOG [<count> | RESET]", "    List or clear the recent ACL denials on this node.",
+        "SAVE", "    Write the users to this node's ACL file.",
+        "SETUSER <username> [<rule> ...]", "    Create or modify a user, on all nodes.",
+        "USERS", "    List all user names.",
+        "WHOAMI", "    Return the name of this connection's user.",
     ]
 }
 

@@ -77,12 +77,12 @@ struct AdministrationCommands: LocalCommandFamily {
     }
 
     private static let debugHelp = [
-        "DIGEST", "    A digest of all keys and values.",
-        "DIGEST-VALUE <key> [<key> ...]", "    Digests of the values of keys.",
+        "DIGEST", "    Return a digest of all keys and values.",
+        "DIGEST-VALUE <key> [<key> ...]", "    Return a digest of each key's value.",
         "OBJECT <key>", "    Show how a value is stored.",
         "PROTOCOL <type>", "    Reply with a test value of the given RESP type.",
         "RELOAD", "    Read this node's log back from disk, replay it and compare the states.",
-        "SET-ACTIVE-EXPIRE <0|1>", "    Turn the removal of expired keys off and on, in the whole cluster.",
+        "SET-ACTIVE-EXPIRE <0|1>", "    Turn active expiry off or on for the whole cluster.",
         "SLEEP <seconds>", "    Delay this connection (the node keeps running).",
     ]
 }

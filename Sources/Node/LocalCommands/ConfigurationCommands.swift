@@ -123,9 +123,9 @@ struct ConfigurationCommands: LocalCommandFamily {
     }
 
     private static let configHelp = [
-        "GET <pattern>", "    Return parameters matching the glob-like <pattern> and their values.",
-        "SET <directive> <value>", "    Set the configuration <directive> to <value>.",
-        "RESETSTAT", "    Reset statistics reported by the INFO command.",
+        "GET <pattern>", "    Return the name and value of each parameter that matches a glob pattern.",
+        "SET <directive> <value>", "    Change a parameter at run time.",
+        "RESETSTAT", "    Reset the counters in INFO.",
         "REWRITE", "    Not supported: kvd never writes its configuration file.",
     ]
 }

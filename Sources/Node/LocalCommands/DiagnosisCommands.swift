@@ -53,11 +53,11 @@ struct DiagnosisCommands: LocalCommandFamily {
     }
 
     static let slowLogHelp = [
-        "GET [<count>]", "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
-        "    Entries are made of:", "    id, timestamp, latency in microseconds, arguments array,",
+        "GET [<count>]", "    Return the latest <count> entries (default: 10; -1 for all).",
+        "    Each entry contains:", "    id, timestamp, latency in microseconds, arguments array,",
         "    client IP and port, client name",
-        "LEN", "    Return the length of the slowlog.",
-        "RESET", "    Reset the slowlog.",
+        "LEN", "    Count the entries in this node's slow log.",
+        "RESET", "    Clear this node's slow log.",
     ]
 
     // MARK: LATENCY
@@ -167,13 +167,13 @@ struct DiagnosisCommands: LocalCommandFamily {
     }
 
     static let latencyHelp = [
-        "DOCTOR", "    Return a human readable latency analysis report.",
-        "GRAPH <event>", "    Return an ASCII latency graph for the <event> class.",
-        "HISTORY <event>", "    Return time-latency samples for the <event> class.",
-        "LATEST", "    Return the latest latency samples for all events.",
-        "RESET [<event> ...]", "    Reset latency data of one or more <event> classes.",
-        "    (default: reset all data for all event classes)",
-        "HISTOGRAM [COMMAND ...]", "    Return a cumulative distribution of command latencies.",
+        "DOCTOR", "    Explain the recorded latency spikes.",
+        "GRAPH <event>", "    Draw an ASCII graph of an event's latency spikes.",
+        "HISTORY <event>", "    Return the time and duration of an event's latency spikes.",
+        "LATEST", "    Return the latest latency spike of each event.",
+        "RESET [<event> ...]", "    Clear the recorded spikes of the given events",
+        "    (default: all events).",
+        "HISTOGRAM [COMMAND ...]", "    Return a cumulative latency histogram for each command.",
     ]
 }
 

@@ -168,17 +168,17 @@ struct RedisClusterCommands: LocalCommandFamily {
     }
 
     private static let redisClusterHelp = [
-        "COUNT-FAILURE-REPORTS <node-id>", "    Count the nodes that have no link with <node-id>.",
+        "COUNT-FAILURE-REPORTS <node-id>", "    Count the nodes that are disconnected from <node-id>.",
         "COUNTKEYSINSLOT <slot>", "    Count the keys in <slot>.",
         "GETKEYSINSLOT <slot> <count>", "    Return up to <count> keys in <slot>.",
         "INFO", "    Return the state of the cluster.",
         "KEYSLOT <key>", "    Return the hash slot of <key>.",
-        "LINKS", "    List the connections with the other nodes.",
-        "MYID", "    Return the name of this node.",
-        "MYSHARDID", "    Return the name of the one shard.",
+        "LINKS", "    List this node's connections to its peers.",
+        "MYID", "    Return this node's ID.",
+        "MYSHARDID", "    Return the ID of the only shard.",
         "NODES", "    List the nodes that serve clients, one per line.",
-        "REPLICAS <node-id>", "    List the replicas of <node-id>, as lines.",
-        "SHARDS", "    List the one shard with its nodes.",
-        "SLOTS", "    List the one range of slots with its nodes.",
+        "REPLICAS <node-id>", "    List the replicas of <node-id>, in the format of NODES.",
+        "SHARDS", "    List the only shard and its nodes.",
+        "SLOTS", "    List the only slot range and its nodes.",
     ]
 }

@@ -110,12 +110,13 @@ struct SentinelCommands: LocalCommandFamily {
     }
 
     private static let sentinelHelp = [
-        "CKQUORUM <master-name>", "    Say whether this node reaches a majority.",
-        "GET-MASTER-ADDR-BY-NAME <master-name>", "    Return host and port of the node that clients are sent to.",
-        "MASTER <master-name>", "    Describe that node.",
-        "MASTERS", "    Describe it under each of the cluster's names.",
-        "MYID", "    Return the name of this node.",
+        "CKQUORUM <master-name>", "    Check whether this node can reach a quorum.",
+        "GET-MASTER-ADDR-BY-NAME <master-name>",
+        "    Return the host and port of the node that clients should use as the master.",
+        "MASTER <master-name>", "    Describe the master.",
+        "MASTERS", "    Describe the master once for each configured master name.",
+        "MYID", "    Return this node's ID.",
         "REPLICAS <master-name>", "    Describe the other nodes that serve clients.",
-        "SENTINELS <master-name>", "    Describe the nodes besides this one.",
+        "SENTINELS <master-name>", "    Describe the other nodes as Sentinels.",
     ]
 }

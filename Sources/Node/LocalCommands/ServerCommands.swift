@@ -20,7 +20,7 @@ struct ServerCommands: LocalCommandFamily {
         case .migrate, .moduleLoad, .moduleLoadWithParameters, .moduleUnload: refuse(local)
         case .moduleList: connection.writer.array(0)
         case .moduleHelp:
-            CommandHelp.reply("MODULE", ["LIST", "    Return a list of loaded modules: there are none."], connection.writer)
+            CommandHelp.reply("MODULE", ["LIST", "    Return an empty list: modules are not supported."], connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
     }
@@ -60,11 +60,11 @@ struct ServerCommands: LocalCommandFamily {
     }
 
     static let memoryHelp = [
-        "DOCTOR", "    Return memory problems reports.",
-        "MALLOC-STATS", "    Return internal statistics report from the memory allocator.",
-        "PURGE", "    Free memory of dropped data at once.",
-        "STATS", "    Return information about the memory usage of the server.",
-        "USAGE <key> [SAMPLES <count>]", "    Return memory in bytes used by <key> and its value.",
+        "DOCTOR", "    Report memory problems, if there are any.",
+        "MALLOC-STATS", "    Reply that allocator statistics are not available.",
+        "PURGE", "    Free the memory of deleted data now instead of incrementally.",
+        "STATS", "    Return a breakdown of this node's memory usage.",
+        "USAGE <key> [SAMPLES <count>]", "    Return the size of a key and its value in memory, in bytes.",
     ]
 
     // MARK: others

@@ -220,10 +220,10 @@ struct SnapshotCommands: LocalCommandFamily {
 
     static let snapshotHelp = [
         "ABORT <id>", "    Abort a snapshot that this node started.",
-        "FETCH <id> PART|MANIFEST <offset> <count>", "    Return bytes of a file of this node.",
-        "LIST", "    Return the snapshots that this node knows of.",
-        "REMOVE <id>", "    Remove the files of this node.",
-        "STATUS <id>", "    Return what this node knows of a snapshot.",
+        "FETCH <id> PART|MANIFEST <offset> <count>", "    Return a byte range of a snapshot file stored on this node.",
+        "LIST", "    List the snapshots known to this node.",
+        "REMOVE <id>", "    Delete this node's files of a snapshot.",
+        "STATUS <id>", "    Return the status of a snapshot on this node.",
         "TAKE [STRICT|CAUSAL] [TIMEOUT <milliseconds>] [WHOLE]",
         "    Begin a snapshot of all nodes. STRICT (the default): a point in real time;",
         "    CAUSAL: replies are not held. WHOLE: abort if a part is missing.",
