@@ -18,9 +18,9 @@ import Testing
         ("an entry of term", { raft in raft.term = Term(1) }),
         ("durable", { raft in raft.durableIndex = LogIndex(99) }),
         ("written", { raft in raft.writtenIndex = LogIndex(99) }),
-        ("writes on their way are miscounted", { raft in raft.writes.append(.init(sequence: 9, lastIndex: .zero)) }),
+        ("the count of writes in flight is wrong", { raft in raft.writes.append(.init(sequence: 9, lastIndex: .zero)) }),
         (
-            "a promise",
+            "a deferred message",
             { raft in
                 let message = Message(from: NodeID(1), to: NodeID(2), term: Term(2), body: .voteResponse(granted: true))
                 raft.promises.append(.init(sequence: 99, message: message))
@@ -55,7 +55,7 @@ import Testing
                 raft.progress[0].inFlight = [.init(lastIndex: LogIndex(3), sentAt: raft.clock)]
             }
         ),
-        ("in flight", { raft in raft.progress[0].inFlight = [.init(lastIndex: LogIndex(3), sentAt: raft.clock)] }),
+        ("append in flight", { raft in raft.progress[0].inFlight = [.init(lastIndex: LogIndex(3), sentAt: raft.clock)] }),
         ("a round that did not begin", { raft in raft.progress[0].roundConfirmed = 7 }),
         (
             "a read round",
@@ -136,7 +136,7 @@ import Testing
         changed[0].payload = [7]
         #expect(invariants.observe(committed: changed, by: raft)?.contains("state machine safety") == true)
         let skipped = Array(makeEntries([1, 1, 1, 1]).suffix(1))
-        #expect(invariants.observe(committed: skipped, by: raft)?.contains("passed over") == true)
+        #expect(invariants.observe(committed: skipped, by: raft)?.contains("skipped entry") == true)
     }
 
     @Test func addingTwoVotersAtOnceIsDetectedUnlessEntriesWereSkipped() throws {

@@ -40,7 +40,7 @@ package struct ClusterInvariants: Sendable {
     package mutating func observe(committed entries: [Entry], by raft: Raft) -> String? {
         guard let first = entries.first, let last = entries.last else { return nil }
         let (id, known) = (raft.options.id, committed.lastIndex)
-        if first.index > known.next { return "state machine safety: \(id) passed over entry \(known.next)" }
+        if first.index > known.next { return "state machine safety: \(id) skipped entry \(known.next)" }
         do throws(InvariantViolation) {
             try committed.commits(
                 id, in: raft.term, after: first.index.previous, through: last.index, log: EntryList(entries: entries))

@@ -22,7 +22,7 @@ package struct CommittedContents: Sendable {
         if place < digests.count {
             if let known = digests[place], known != digest {
                 throw InvariantViolation(
-                    .stateMachineSafety, "node \(node) has committed another content at index \(entry.index)")
+                    .stateMachineSafety, "node \(node) has committed different content at index \(entry.index)")
             }
             digests[place] = digest
             return
@@ -36,6 +36,6 @@ package struct CommittedContents: Sendable {
         if next.votersApart(from: last) > 1 {
             throw InvariantViolation(.membership, "entry \(entry.index) changes more than one voter")
         }
-        if next.newestID < last.newestID { throw InvariantViolation(.membership, "entry \(entry.index) gives an id again") }
+        if next.newestID < last.newestID { throw InvariantViolation(.membership, "entry \(entry.index) reuses a node id") }
     }
 }

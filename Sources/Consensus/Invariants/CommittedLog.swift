@@ -56,7 +56,7 @@ package struct CommittedLog: Sendable {
             // A state file may cover only entries that some node has already committed.
             guard log.baseIndex <= lastIndex else {
                 throw InvariantViolation(
-                    .stateMachineSafety, "node \(node) has a state file through index \(log.baseIndex), which nobody committed"
+                    .stateMachineSafety, "node \(node) has a state file through index \(log.baseIndex), which no node committed"
                 )
             }
             next = log.baseIndex

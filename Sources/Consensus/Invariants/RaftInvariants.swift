@@ -13,7 +13,9 @@ package enum RaftInvariants {
         let items = raft.configurations.items
         if items[0].index > raft.appliedIndex { return "the oldest configuration is not applied" }
         if items.count > 1, raft.configurations.newest.index > raft.lastIndex { return "a configuration lies beyond the log" }
-        if raft.configuration != raft.configurations.newest.configuration { return "the newest configuration does not count" }
+        if raft.configuration != raft.configurations.newest.configuration {
+            return "the newest configuration is not the one in use"
+        }
         let id = raft.options.id
         let members = items.count == 1 ? items[0].configuration.members : raft.configurations.peers(of: id)
         if !members.lazy.filter({ $0 != id }).elementsEqual(raft.progress.indices, by: { $0 == raft.progress[$1].peer }) {
@@ -22,10 +24,10 @@ package enum RaftInvariants {
         guard raft.role == .leader else { return nil }
         if !raft.configuration.isVoter(raft.options.id) { return "a leader has no vote" }
         if raft.configurations.newest.index >= raft.termStart, raft.commitIndex < raft.termStart {
-            return "a change of the group before the leader's first commit"
+            return "a membership change precedes the leader's first commit"
         }
         if items.count > 2, raft.canServe, items.filter({ $0.index > raft.commitIndex }).count > 1 {
-            return "two changes of the group at once"
+            return "two membership changes are in progress"
         }
         return nil
     }
@@ -52,18 +54,18 @@ package enum RaftInvariants {
     private static func durabilityViolation(_ raft: Raft) -> String? {
         if raft.durableIndex > raft.writtenIndex { return "durable \(raft.durableIndex) was not written" }
         if raft.writtenIndex > raft.lastIndex { return "written \(raft.writtenIndex) lies beyond the log" }
-        if raft.durableSequence > raft.lastSequence { return "a write is durable that was not handed out" }
-        if raft.writes.count != Int(raft.lastSequence - raft.durableSequence) { return "writes on their way are miscounted" }
+        if raft.durableSequence > raft.lastSequence { return "a write is durable that was never issued" }
+        if raft.writes.count != Int(raft.lastSequence - raft.durableSequence) { return "the count of writes in flight is wrong" }
         for (write, next) in zip(raft.writes, raft.writes.dropFirst())
         where next.sequence != write.sequence + 1 || next.lastIndex < write.lastIndex {
-            return "writes on their way are out of order"
+            return "writes in flight are out of order"
         }
         for (promise, next) in zip(raft.promises, raft.promises.dropFirst()) where next.sequence < promise.sequence {
-            return "promises are out of order"
+            return "deferred messages are out of order"
         }
         for promise in raft.promises
         where promise.sequence <= raft.durableSequence || promise.sequence > raft.lastSequence + 1 {
-            return "a promise waits for write \(promise.sequence), which it must not"
+            return "a deferred message waits for write \(promise.sequence), which it must not"
         }
         return nil
     }
@@ -85,7 +87,7 @@ package enum RaftInvariants {
         case .follower:
             if raft.leader == id { return "a follower follows itself" }
         }
-        if raft.isReturning, raft.role != .follower { return "a member that came back with less than it had is no follower" }
+        if raft.isReturning, raft.role != .follower { return "a resyncing member is not a follower" }
         if raft.role != .leader {
             if raft.reads.isFlying || !raft.reads.gathering.isEmpty { return "a read round without leadership" }
             if raft.transfer != nil { return "a leadership transfer without leadership" }
@@ -105,14 +107,16 @@ package enum RaftInvariants {
             if peer.inFlight.count > raft.options.inFlightMax { return "\(name): window exceeded" }
             if peer.state != .replicate, !peer.inFlight.isEmpty { return "\(name): a window while not replicating" }
             for flight in peer.inFlight where flight.lastIndex >= peer.nextIndex || flight.lastIndex <= peer.matchIndex {
-                return "\(name): in flight is what was not sent, or was acknowledged"
+                return "\(name): an append in flight was never sent or is already acknowledged"
             }
             if !raft.canServe, peer.matchIndex >= raft.termStart, raft.configuration.learners.contains(peer.peer) {
                 return "\(name): a learner has an entry of a leader that has committed nothing"
             }
             if peer.roundConfirmed > raft.reads.round { return "\(name): confirmed a round that did not begin" }
         }
-        if raft.commitIndex == raft.lastIndex, raft.uncommittedBytes != 0 { return "bytes wait for their commit, and no entry" }
+        if raft.commitIndex == raft.lastIndex, raft.uncommittedBytes != 0 {
+            return "there are uncommitted bytes but no uncommitted entry"
+        }
         return nil
     }
 
@@ -180,7 +184,7 @@ package enum RaftInvariants {
                 return "a leader changed its own log"
             }
             if old.role != .leader, !old.mayBeElected, raft.role == .leader, old.vote != nil {
-                return "a leader came out of nowhere"
+                return "a member became leader without an election"
             }
         }
         if raft.commitIndex < old.commitIndex { return "the commit index went back" }
@@ -196,10 +200,10 @@ package enum RaftInvariants {
         if !old.hasSentTimeoutNow, let transfer = raft.transfer, transfer.isTold,
             raft.progress.contains(where: { $0.peer == transfer.target && $0.matchIndex < old.lastIndex })
         {
-            return "a peer was told to take over without the whole log"
+            return "TimeoutNow was sent to a peer that lacks entries"
         }
         if raft.reads.round < old.round { return "a read round's number was used again" }
-        return isElectionTimerReset(since: old, raft) ? "the election timer began anew, without a leader or a vote" : nil
+        return isElectionTimerReset(since: old, raft) ? "the election timer was reset without a leader or a vote" : nil
     }
 
     /// Only a leader, a granted vote or the member's own write may reset the election timer (paper, Figure 2). A granted pre-vote
