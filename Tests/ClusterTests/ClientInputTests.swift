@@ -3,9 +3,9 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// What clients may send, by mistake or on purpose, and what it costs others: nothing.
+    /// Malformed, oversized and slow client input must not affect other clients.
     @Suite struct ClientInput {
-        /// Sends bytes on a fresh connection; the error reply must be `reply`, and the connection is closed behind it.
+        /// Sends bytes on a new connection. Expects the error `reply`, and then the connection to close.
         private func expect(_ reply: String, for bytes: [UInt8], from node: TestNode) throws {
             let client = try node.connect()
             try client.send(bytes: bytes)
@@ -17,7 +17,7 @@ extension ClusterTests {
             try expect(reply, for: Array(text.utf8), from: node)
         }
 
-        @Test func malformedRequestsAreAnsweredAndEndOnlyTheirOwnConnection() throws {
+        @Test func malformedRequestsGetAnErrorAndCloseOnlyTheirOwnConnection() throws {
             try TestCluster.run { cluster in
                 let node = try cluster.waitUntilReady()
                 let witness = try node.connect()
@@ -39,7 +39,7 @@ extension ClusterTests {
                 try expect(
                     "ERR Protocol error: too big bulk count string",
                     for: Array("*1\r\n$".utf8) + [UInt8](repeating: UInt8(ascii: "1"), count: 65 << 10), from: node)
-                // Before its mistake a client is served.
+                // Commands before the malformed one are served.
                 let client = try node.connect()
                 try client.send(text: "*1\r\n$4\r\nPING\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n*y\r\n*1\r\n$4\r\nPING\r\n")
                 #expect(try client.receive() == .simple(Array("PONG".utf8)))
@@ -51,20 +51,20 @@ extension ClusterTests {
             }
         }
 
-        /// Closed connections look like half-closed ones until something is sent to them.
-        @Test func nothingIsTakenOutForAClientThatHasClosedAndAHalfClosedOneGetsIt() throws {
+        /// A closed connection looks like a half-closed one until the server sends to it.
+        @Test func blockingPopsAreRequeuedForClosedClientsAndDeliveredToHalfClosedOnes() throws {
             try TestCluster.run { cluster in
                 for node in cluster.nodes {
                     let witness = try node.connect()
                     _ = try witness.call(["RPUSH", "queue"] + (0..<20).map(String.init))
                     for _ in 0..<20 { try node.connect().send([["BLPOP", "queue", "1"]]) }
-                    try eventually("all are taken") {
+                    try eventually("all BLPOP commands have executed") {
                         try witness.call("INFO", "commandstats").text?.contains("cmdstat_blpop:calls=20,") == true
                     }
-                    // They are carried out before this one, and what they took out comes back.
+                    // The pops execute before this write, and their elements are requeued.
                     #expect(try witness.call("SET", "key", "value") == .ok)
-                    try eventually("all elements are there again") { try witness.call("LLEN", "queue") == .integer(20) }
-                    // In an order of their own: each has gone back to the end that it came from.
+                    try eventually("all elements are requeued") { try witness.call("LLEN", "queue") == .integer(20) }
+                    // The order may have changed, because each element was pushed back onto the end that it was popped from.
                     var elements: Set<String> = []
                     for _ in 0..<20 {
                         let client = try node.connect()
@@ -80,7 +80,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func commandsThatAreWrongAreRefusedAndTheConnectionGoesOn() throws {
+        @Test func invalidCommandsAreRejectedAndTheConnectionStaysOpen() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let client = try cluster[1].connect()
                 #expect(
@@ -92,10 +92,10 @@ extension ClusterTests {
                 #expect(try client.call("SELECT", "16") == .failure("ERR DB index is out of range"))
                 #expect(try client.call("SET", "a", "text") == .ok)
                 #expect(try client.call("INCR", "a") == .failure("ERR value is not an integer or out of range"))
-                // No arguments at all, and empty lines: nothing to answer.
+                // Empty commands and empty lines get no reply.
                 try client.send(text: "*0\r\n\r\n*-1\r\nPING\r\n")
                 #expect(try client.receive() == .simple(Array("PONG".utf8)))
-                // The longest line and the most arguments that are allowed.
+                // An inline command near the length limit, and a command with many arguments.
                 let long = String(repeating: "x", count: (64 << 10) - 40)
                 try client.send(text: "SET long \(long)\r\nSTRLEN long\r\n")
                 #expect(try client.receive() == .ok)
@@ -123,15 +123,17 @@ extension ClusterTests {
             }
         }
 
-        @Test func clientThatDoesNotReadWaitsForItselfAloneAndLosesNothing() throws {
+        @Test func aSlowReaderDelaysOnlyItselfAndLosesNothing() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let node = cluster[1]
                 let writer = try node.connect(timeout: .seconds(60))
                 #expect(try writer.call("SET", "big", String(repeating: "b", count: 4 << 20)) == .ok)
                 let deaf = try node.connect(timeout: .seconds(60), receiveBufferBytes: 1 << 16)
-                // 280 MiB of replies, and something behind them.
+                // 280 MiB of replies, followed by a write.
                 try deaf.send([[String]](repeating: ["GET", "big"], count: 70) + [["INCR", "behind"]])
-                try eventually("the node works ahead") { (try writer.call("CLIENT", "LIST").text ?? "").contains("cmd=get") }
+                try eventually("the node has begun the reads") {
+                    (try writer.call("CLIENT", "LIST").text ?? "").contains("cmd=get")
+                }
                 for count in 1...200 { #expect(try writer.call("INCR", "others").integer == count) }
                 let list = (try writer.call("CLIENT", "LIST").text ?? "").split(separator: "\n")
                 let waiting = list.compactMap { line in
@@ -144,8 +146,8 @@ extension ClusterTests {
             }
         }
 
-        /// A worker that takes more from its queue with one pipeline than the node keeps for it.
-        @Test(.long) func everyJobThatIsTakenArrives() throws {
+        /// A worker pops more data in one pipeline than the node buffers for a client.
+        @Test(.long) func everyPoppedJobIsDelivered() throws {
             try TestCluster.run { cluster in
                 try cluster.waitUntilReady()
                 let node = cluster.nodes[1]
@@ -161,8 +163,8 @@ extension ClusterTests {
             }
         }
 
-        /// What the command in front waits for must not keep the rest of a large one from being read.
-        @Test func aLargeCommandBehindOthersIsReadToItsEnd() throws {
+        /// A waiting command must not keep the node from reading the rest of a large command after it.
+        @Test func aLargeCommandAfterOthersIsReadCompletely() throws {
             try TestCluster.run { cluster in
                 try cluster.waitUntilReady()
                 let page = String(repeating: "p", count: 1_500_000)
@@ -179,10 +181,10 @@ extension ClusterTests {
             }
         }
 
-        @Test func slowAndHalfOpenConnectionsAreServedAndHoldNobodyUp() throws {
+        @Test func slowAndHalfOpenConnectionsAreServedWithoutDelayingOthers() throws {
             try TestCluster.run { cluster in
                 for node in cluster.nodes {
-                    // Silent, cut off in the middle of a request, and gone without a word.
+                    // Idle connections, and one that stops in the middle of a request.
                     let silent = try (0..<50).map { _ in try node.connect() }
                     let cut = try node.connect()
                     try cut.send(text: "*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n$10\r\nabc")
@@ -196,7 +198,7 @@ extension ClusterTests {
                     #expect(try slow.receive() == .ok)
                     for byte in "GET slow\r\n".utf8 { try slow.send(bytes: [byte]) }
                     #expect(try slow.receive() == .text("abc"))
-                    // Half closed: what was sent is still answered, then the connection ends.
+                    // A half-closed client still gets its replies, and then the connection closes.
                     try other.send([["INCR", "last:\(node.id)"], ["GET", "slow"]])
                     other.endSending()
                     #expect(try other.receive() == .integer(1))
@@ -211,11 +213,11 @@ extension ClusterTests {
             }
         }
 
-        @Test func connectionsAboveTheLimitAreToldSo() throws {
+        @Test func connectionsAboveTheLimitGetAnError() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1, arguments: ["--max-clients", "5"])) { cluster in
-                // Earlier connections of this test may take a moment to go.
+                // Earlier connections of this test may take a moment to close.
                 var clients: [Client] = []
-                try eventually("five clients are in") {
+                try eventually("five clients are connected") {
                     clients = []
                     clients = try (0..<5).map { _ in try cluster[1].connect() }
                     return try clients.allSatisfy { try !$0.call("PING").isError }
@@ -224,12 +226,12 @@ extension ClusterTests {
                 #expect(try refused.receive() == .failure("ERR max number of clients reached"))
                 #expect(try refused.waitForEnd() == .closed)
                 for client in clients { #expect(try client.call("INCR", "counter").integer != nil) }
-                // The operator lowers the limit, and raises it to what the node was started for.
+                // The operator can lower the limit, and raise it again up to its start-up value.
                 #expect(try clients[0].call("CONFIG", "GET", "maxclients") == .array([.text("maxclients"), .text("5")]))
                 #expect(try clients[0].call("CONFIG", "SET", "maxclients", "6").isError)
                 #expect(try clients[0].call("CONFIG", "SET", "maxclients", "2") == .ok)
                 clients.removeLast(2)
-                try eventually("two clients are gone") {
+                try eventually("two clients have disconnected") {
                     (try clients[0].call("CLIENT", "LIST").text ?? "").split(separator: "\n").count == 3
                 }
                 #expect(try cluster[1].connect().receive() == .failure("ERR max number of clients reached"))

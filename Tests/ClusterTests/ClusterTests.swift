@@ -1,12 +1,11 @@
 import Testing
 
-/// Tests with real processes: the programs as they are built, real sockets, real disks, real signals.
+/// End-to-end tests with the built binaries and real sockets, disks and signals.
 ///
-/// What the simulator proves with simulated machines is shown here once more where nothing is simulated: leaders are killed under
-/// load, processes are stopped in the middle of what they do, disks fill up, strangers talk to every port, and stock clients are
-/// used as they are. `TestCluster` starts and ends the nodes, `Client` talks to them, `Load` writes and remembers what was
-/// acknowledged, `Audit` compares.
+/// They repeat on real processes what the simulator checks on simulated ones: leaders are killed under load, processes are
+/// paused, disks fill up, every port receives garbage, and unmodified Redis clients connect. `TestCluster` starts and stops the
+/// nodes, `Client` talks to them, `Load` writes and records what was acknowledged, and `Audit` compares the result.
 ///
-/// One test at a time: each starts several processes, and they should have the machine to themselves. Nothing waits for a fixed
-/// time; whatever is waited for has a deadline that only a fault reaches.
+/// The tests run one at a time, because each starts several processes. No test sleeps for a fixed time: each waits for a
+/// condition, with a deadline that only a bug should reach.
 @Suite(.serialized) struct ClusterTests {}

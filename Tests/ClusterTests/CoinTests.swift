@@ -8,13 +8,13 @@ import Restoring
 import Testing
 
 extension ClusterTests {
-    /// Coins move between accounts while leaders are killed and snapshots are taken: no snapshot makes or loses one.
+    /// Clients move coins between accounts while leaders are killed. No snapshot may duplicate or lose a coin.
     @Suite struct Coins {
-        /// Leaders that are killed, and complete strict snapshots that there must be at least.
+        /// The number of leaders to kill, and the minimum number of complete strict snapshots.
         private static let kills = 5
         private static let snapshotsMin = 8
 
-        @Test(.long) func everySnapshotHasEveryCoinOnceAtAMomentWhileItWasTaken() throws {
+        @Test(.long) func everySnapshotIsAConsistentPointInTimeWithEveryCoinOnce() throws {
             try TestCluster.run { cluster in
                 var taken: [SnapshotTaker.Taken] = []
                 let (ledger, violations) = try CoinClients.run(on: cluster) { clients in
@@ -32,7 +32,7 @@ extension ClusterTests {
                     #expect(faults.isEmpty, "snapshot \(number), \(one.outcome): \(faults.prefix(10))\n\(cluster.lastWords)")
                 }
                 #expect(taken.count(where: \.isCompleteAndStrict) >= Coins.snapshotsMin)
-                // The accounts at the end.
+                // Check the final state of the accounts.
                 var accounts: [Int: [String]] = [:]
                 let now = ContinuousClock.now
                 let client = try cluster.nodes[0].connect()
@@ -54,7 +54,7 @@ extension ClusterTests {
             }
         }
 
-        /// Kills the leader between two snapshots, or in the middle of one, and starts it again after a snapshot without it.
+        /// Kills the leader between two snapshots or during one. Restarts it after a snapshot has been taken without it.
         private static func killLeader(
             _ round: Int, _ cluster: TestCluster, _ clients: CoinClients, _ taker: SnapshotTaker
         ) throws {
@@ -75,18 +75,19 @@ extension ClusterTests {
             try cluster.waitUntilReady()
         }
 
-        /// What is wrong with a snapshot.
+        /// Returns the violations in a snapshot.
         private static func faults(of one: SnapshotTaker.Taken, _ clusterID: String, _ ledger: CoinLedger) throws -> [String] {
             let (manifest, parts) = try one.read(clusterID: clusterID)
             let verification = CutVerification(manifest, parts)
             var faults = verification.checks.flatMap(\.problems)
-            // A move is one command, so every node's own state has every coin, as of some moment up to the end.
+            // A move is one command, so each node's own state has every coin, as of some moment before the snapshot ended.
             for part in parts {
                 faults += ledger.faults(in: accounts(of: part.machine), begin: nil, end: one.end).map {
                     "node \(part.state.run.node): \($0)"
                 }
             }
-            // The log's end of a majority may never have been committed: then it is no moment, but no coin is lost in it either.
+            // The restored log tail may never have been committed. Then the state matches no real moment, but it still has every
+            // coin.
             let restored = accounts(of: try Restoration(manifest, parts, allowsMissing: !one.isCompleteAndStrict).machine)
             faults +=
                 one.isCompleteAndStrict
@@ -118,8 +119,8 @@ extension ClusterTests {
         }
     }
 
-    /// The ledger sees what it is there for.
-    @Suite struct PlantedCoins {
+    /// Tests that the ledger's checker detects violations.
+    @Suite struct CoinLedgerChecks {
         private let zero = ContinuousClock.now
         private func at(_ seconds: Int) -> ContinuousClock.Instant { zero + .seconds(seconds) }
 
@@ -137,39 +138,39 @@ extension ClusterTests {
             (ledger ?? self.ledger()).faults(in: accounts, begin: begin.map { at($0) }, end: at(end)).isEmpty
         }
 
-        @Test func picturesOfAMomentHold() {
+        @Test func consistentStatesAreAccepted() {
             #expect(holds([1: ["a"], 2: ["b"], 3: ["c"]], 0, 0))
             #expect(holds([1: [], 2: ["a", "b"], 3: ["c"]], 2, 2))
             #expect(holds([1: ["b"], 2: ["a"], 3: ["c"]], 4, 4))
             #expect(holds([1: ["b"], 2: [], 3: ["c", "a"]], 7, 7))
-            // What was under way may be in it or not.
+            // A move in progress may or may not be included.
             for begin in 0...3 { #expect(holds([1: [], 2: ["a", "b"], 3: ["c"]], begin, 3)) }
-            // Of a node that is behind.
+            // The state of a lagging node.
             #expect(holds([1: ["a"], 2: ["b"], 3: ["c"]], nil, 9))
         }
 
-        @Test func missingDoubledAndForeignCoinsAreFound() {
+        @Test func missingDuplicateAndUnknownCoinsAreDetected() {
             #expect(!holds([1: [], 2: ["b"], 3: ["c"]], 0, 9))
             #expect(!holds([1: ["a"], 2: ["a", "b"], 3: ["c"]], 0, 9))
             #expect(!holds([1: ["a", "a"], 2: ["b"], 3: ["c"]], 0, 9))
             #expect(!holds([1: ["a"], 2: ["b"], 3: ["c", "d"]], 0, 9))
         }
 
-        @Test func picturesThatAreTooOldOrTooNewAreFound() {
-            // a had left account 1 before the begin.
+        @Test func statesThatAreTooOldOrTooNewAreDetected() {
+            // Coin a had left account 1 before the snapshot began.
             #expect(!holds([1: ["a"], 2: ["b"], 3: ["c"]], 3, 4))
-            // b's move began after the end.
+            // Coin b's move began after the snapshot ended.
             #expect(!holds([1: ["b"], 2: ["a"], 3: ["c"]], 0, 2))
             #expect(!holds([1: ["b"], 2: ["a"], 3: ["c"]], nil, 2))
-            // c never was elsewhere.
+            // Coin c never moved.
             #expect(!holds([1: ["a"], 2: ["b", "c"], 3: []], 0, 9))
         }
 
-        @Test func picturesOfSeveralMomentsAreFound() {
-            // a as before its first move, b as after its own, which began when a's had ended.
+        @Test func statesThatMixSeveralMomentsAreDetected() {
+            // Coin a is shown before its first move, but coin b after its own move, which began later.
             #expect(!holds([1: ["a", "b"], 2: [], 3: ["c"]], 0, 9))
             #expect(!holds([1: ["a", "b"], 2: [], 3: ["c"]], nil, 9))
-            // a as after its second move, b as before its only one.
+            // Coin a is shown after its second move, but coin b before its earlier move.
             #expect(!holds([1: [], 2: ["b"], 3: ["a", "c"]], 0, 9))
         }
 

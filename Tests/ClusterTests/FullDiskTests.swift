@@ -3,11 +3,11 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Disks that fill: growth is refused before anything else suffers, and all of it ends by itself when there is room.
+    /// When a disk fills, writes that grow the data are refused first. The node recovers by itself once there is free space.
     @Suite(.enabled(if: Programs.canMount, "needs a mount namespace of its own (unshare -m)")) struct FullDisk {
         private static func value(_ number: Int) -> String { "\(number)-" + String(repeating: "v", count: 10_000) }
 
-        /// Writes until that is refused for the disk; returns how many were acknowledged.
+        /// Writes until the node replies DISKFULL. Returns the number of acknowledged writes.
         private func fill(_ client: Client) throws -> Int {
             for number in 0..<10_000 {
                 let reply = try client.call("SET", "key:\(number)", Self.value(number))
@@ -25,7 +25,7 @@ extension ClusterTests {
             if case .error(let text) = reply { String(decoding: text, as: UTF8.self).hasPrefix(words) } else { false }
         }
 
-        @Test func growthIsRefusedAndRemovingMakesRoom() throws {
+        @Test func growthIsRefusedAndDeletingFreesSpace() throws {
             let disk = try SmallDisk(megabytes: 32)
             try disk.occupy(megabytes: 12)
             let options = TestCluster.Options(
@@ -34,7 +34,7 @@ extension ClusterTests {
                 var client = try cluster[1].connect()
                 let count = try fill(client)
                 #expect(count > 100)
-                // So it is after a restart.
+                // The behaviour is the same after a restart.
                 for _ in 0..<2 {
                     #expect(try client.call("GET", "key:\(count - 1)") == .text(Self.value(count - 1)))
                     #expect(try client.call("MULTI") == .ok)
@@ -45,16 +45,18 @@ extension ClusterTests {
                     try cluster[1].start()
                     try cluster.waitUntilReady()
                     client = try cluster[1].connect()
-                    try eventually("the node knows its disk") { begins(try client.call("SET", "more", "1"), "DISKFULL ") }
+                    try eventually("the node has measured its free space") {
+                        begins(try client.call("SET", "more", "1"), "DISKFULL ")
+                    }
                 }
                 for number in 10..<count { #expect(try client.call("DEL", "key:\(number)") == .integer(1)) }
-                try eventually("there is room again", within: .seconds(60)) { try client.call("SET", "more", "1") == .ok }
+                try eventually("writes are accepted again", within: .seconds(60)) { try client.call("SET", "more", "1") == .ok }
                 for number in 0..<10 { #expect(try client.call("GET", "key:\(number)") == .text(Self.value(number))) }
                 #expect(try client.call("DBSIZE") == .integer(11))
-                // Room that comes from outside is as good.
+                // Space freed outside the node works too.
                 _ = try fill(client)
                 try disk.free()
-                try eventually("the operator's room is seen") { try client.call("SET", "more", "2") == .ok }
+                try eventually("the node notices the freed space") { try client.call("SET", "more", "2") == .ok }
                 try cluster.expectHealthy("after the disk was full")
             }
         }
@@ -77,8 +79,8 @@ extension ClusterTests {
             }
         }
 
-        /// What may still be written fills the log: it becomes short again by itself, and nothing is refused for good.
-        @Test func writesThatTakeNoRoomCanNotFillTheDiskForGood() throws {
+        /// Commands that are still allowed fill the log. The node compacts it by itself, so no refusal is permanent.
+        @Test func writesThatAddNoDataCannotFillTheDiskPermanently() throws {
             let disk = try SmallDisk(megabytes: 40)
             let options = TestCluster.Options(nodes: 1, wrappers: [1: disk.wrapper], dataPaths: [1: "\(disk.path)/data"])
             try TestCluster.run(options) { cluster in
@@ -87,13 +89,13 @@ extension ClusterTests {
                 let message = String(repeating: "m", count: 50_000)
                 for _ in 0..<1500 { _ = try client.call("PUBLISH", "chat", message) }
                 try eventually("data can be deleted") { try client.call("DEL", "key:1") == .integer(1) }
-                try eventually("all of it") { try client.call("FLUSHALL") == .ok }
-                try eventually("there is room again", within: .seconds(60)) { try client.call("SET", "more", "1") == .ok }
+                try eventually("FLUSHALL is accepted") { try client.call("FLUSHALL") == .ok }
+                try eventually("writes are accepted again", within: .seconds(60)) { try client.call("SET", "more", "1") == .ok }
                 try cluster.expectHealthy("after the log had filled the disk")
             }
         }
 
-        @Test func othersGoOnWithoutTheNodeThatHasNoSpaceAndItCatchesUpAfterwards() throws {
+        @Test func theClusterContinuesWithOneFullDiskAndThatNodeCatchesUp() throws {
             let disk = try SmallDisk(megabytes: 48)
             try disk.occupy(megabytes: 26)
             let options = TestCluster.Options(wrappers: [3: disk.wrapper], dataPaths: [3: "\(disk.path)/data"])
@@ -115,7 +117,7 @@ extension ClusterTests {
                 try write(100)
                 try disk.free()
                 let newest = try writer.call("GET", "large:\(written % 10)")
-                try eventually("node 3 is there again") {
+                try eventually("node 3 has caught up") {
                     try cluster[3].connect().call("GET", "large:\(written % 10)") == newest
                 }
                 try cluster.expectHealthy("after a disk was full")

@@ -3,9 +3,9 @@ import LongTests
 import Testing
 
 extension ClusterTests {
-    /// What was acknowledged is there, whoever dies.
-    @Suite struct Killing {
-        @Test(.long) func leaderKilledTwentyTimesUnderLoadLosesNothingAndDisturbsNobodyElse() throws {
+    /// Acknowledged writes survive, whichever nodes are killed.
+    @Suite struct NodeKills {
+        @Test(.long) func twentyLeaderKillsUnderLoadLoseNothingAndSpareOtherClients() throws {
             try TestCluster.run { cluster in
                 var recoveries: [Duration] = []
                 let journals = try Load.run(on: cluster) { load in
@@ -31,7 +31,7 @@ extension ClusterTests {
                 var audit = try Audit(cluster)
                 audit.compare(with: journals)
                 audit.expectClean(cluster)
-                // A node that died took at most one command of each of its clients with it.
+                // A kill leaves at most one command of unknown outcome per client of the killed node.
                 #expect(journals.reduce(0) { $0 + $1.unknownCount } <= 20 * journals.count / 3)
                 recoveries.sort()
                 print(
@@ -60,7 +60,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func followerKilledUnderLoadIsNoticedByNobodyElse() throws {
+        @Test func followerKilledUnderLoadDoesNotAffectOtherNodesClients() throws {
             try TestCluster.run { cluster in
                 let leader = try cluster.waitUntilReady()
                 let journals = try Load.run(on: cluster) { load in
@@ -78,7 +78,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func withoutMajorityNothingIsAcknowledgedAndWithItAllIs() throws {
+        @Test func aWriteIsAcknowledgedOnlyOnceAQuorumIsBack() throws {
             try TestCluster.run { cluster in
                 let leader = try cluster.waitUntilReady()
                 let others = cluster.nodes.filter { $0.id != leader.id }
@@ -86,7 +86,7 @@ extension ClusterTests {
                 #expect(try client.call("INCR", "counter").integer == 1)
                 for node in others { node.kill() }
                 try client.send([["INCR", "counter"]])
-                // Long enough for the leader to notice that it leads nobody.
+                // Wait until the leader notices that it has lost its quorum.
                 try eventually("the leader steps down") { leader.status()?.role != "leader" }
                 #expect(!client.isReadable)
                 try others[0].start()
@@ -97,7 +97,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func stoppedInOrderANodeHandsOnAndEndsWithCodeZero() throws {
+        @Test func gracefulShutdownTransfersLeadershipAndExitsWithCodeZero() throws {
             try TestCluster.run { cluster in
                 let journals = try Load.run(on: cluster) { load in
                     for _ in 0..<3 {
@@ -115,9 +115,9 @@ extension ClusterTests {
         }
     }
 
-    /// The checks see what they are there for.
-    @Suite struct Planted {
-        /// A client that had ten writes of each kind acknowledged, the last with an unknown outcome.
+    /// Tests that the audit detects violations.
+    @Suite struct AuditChecks {
+        /// A client's journal with ten writes of each kind: nine acknowledged, and the last with an unknown outcome.
         private func journal() -> Journal {
             var journal = Journal(node: 1, number: 0)
             journal.counter.acknowledged = 9
@@ -141,38 +141,38 @@ extension ClusterTests {
             let journal = journal()
             var content = content(of: journal)
             change(&content, journal)
-            var audit = Audit.planted(content)
+            var audit = Audit.synthetic(content)
             audit.compare(with: [journal])
             return audit.faults.count
         }
 
-        @Test func auditFindsLostRepeatedAndForeignWrites() {
+        @Test func auditDetectsLostDuplicateAndUnexpectedWrites() {
             #expect(faults { _, _ in } == 0)
-            // An unknown outcome may be either.
+            // A write with an unknown outcome may be present or absent.
             #expect(faults { content, journal in content["counter:\(journal.name)"] = .string("10") } == 0)
             #expect(faults { content, journal in content["list:\(journal.name)"] = .list((0..<10).map(String.init)) } == 0)
             #expect(
                 faults { content, journal in content["unique:\(journal.name):9"] = .string(journal.value(9)) } == 0)
-            // Lost.
+            // Lost writes.
             #expect(faults { content, journal in content["counter:\(journal.name)"] = .string("8") } == 1)
             #expect(faults { content, journal in content["unique:\(journal.name):4"] = nil } == 1)
             #expect(faults { content, journal in content["list:\(journal.name)"] = .list((1..<9).map(String.init)) } == 1)
             #expect(faults { content, journal in content["counter:\(journal.name)"] = nil } == 1)
-            // Twice.
+            // Duplicate writes.
             #expect(faults { content, journal in content["counter:\(journal.name)"] = .string("11") } == 1)
             #expect(
                 faults { content, journal in content["list:\(journal.name)"] = .list(["0", "1", "1"] + (2..<9).map(String.init)) }
                     == 1)
-            // Out of order, and never written.
+            // Reordered writes, and values that were never written.
             #expect(
                 faults { content, journal in content["list:\(journal.name)"] = .list(["1", "0"] + (2..<9).map(String.init)) } == 1
             )
             #expect(faults { content, journal in content["unique:\(journal.name):10"] = .string(journal.value(10)) } == 1)
             #expect(faults { content, journal in content["unique:\(journal.name):4"] = .string("else") } == 1)
-            // A fault that a client saw itself.
+            // A violation that the client observed itself.
             var journal = journal()
             journal.failed(.closed, isExcused: false)
-            var audit = Audit.planted(content(of: journal))
+            var audit = Audit.synthetic(content(of: journal))
             audit.compare(with: [journal])
             #expect(audit.faults.count == 1)
         }

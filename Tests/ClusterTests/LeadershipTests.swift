@@ -3,16 +3,16 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Leadership moves, and nobody reads what is no longer true.
+    /// Leader changes cause no stale reads.
     @Suite struct Leadership {
-        @Test func pausedLeaderIsReplacedAndServesNothingStaleWhenItWakes() throws {
+        @Test func pausedLeaderIsReplacedAndServesNoStaleReadWhenResumed() throws {
             try TestCluster.run { cluster in
                 var recoveries: [Duration] = []
                 for round in 1...5 {
                     let paused = try cluster.waitUntilReady()
                     let oldTerm = try #require(paused.status()).term
                     let other = try #require(cluster.nodes.first { $0.id != paused.id })
-                    // Connections from before, so that commands can be put into the leader's sockets while it sleeps.
+                    // Connect first, so that commands can be queued in the leader's sockets while it is paused.
                     let readers = try (0..<4).map { _ in try paused.connect() }
                     let writer = try paused.connect()
                     for reader in readers {
@@ -27,8 +27,8 @@ extension ClusterTests {
                     recoveries.append(ContinuousClock.now - begin)
                     let status = try #require(other.status())
                     #expect(status.term > oldTerm && status.leader != paused.id)
-                    // These begin after the write was acknowledged: they must see it, although the node that serves them fell
-                    // asleep as the leader.
+                    // These reads begin after the write was acknowledged. They must see it, although their node was leader when
+                    // it was paused.
                     for reader in readers { try reader.send([["GET", "register"], ["GET", "register"]]) }
                     try writer.send([["INCR", "woken"]])
                     paused.resume()
@@ -37,7 +37,7 @@ extension ClusterTests {
                         #expect(try reader.receive().text == "\(round)", "round \(round)\n\(cluster.lastWords)")
                     }
                     #expect(try writer.receive().integer == 2 * round, "round \(round)\n\(cluster.lastWords)")
-                    try eventually("the node that slept follows", seen: { cluster.lastWords }) {
+                    try eventually("the resumed node is a follower", seen: { cluster.lastWords }) {
                         guard let status = paused.status() else { return false }
                         return status.role == "follower" && status.term > oldTerm && status.leader != paused.id
                             && status.leader != 0
@@ -50,7 +50,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func pausedFollowerCatchesUpAndReadsWhatIsTrueNow() throws {
+        @Test func pausedFollowerCatchesUpAndServesNoStaleRead() throws {
             try TestCluster.run { cluster in
                 let leader = try cluster.waitUntilReady()
                 let paused = try #require(cluster.nodes.first { $0.id != leader.id })
@@ -74,7 +74,7 @@ extension ClusterTests {
                         let leader = try cluster.waitUntilReady()
                         try load.waitForProgress(50)
                         let others = cluster.nodes.filter { $0.id != leader.id }
-                        // To the one named, or to whoever is best.
+                        // Alternate between a named target and the leader's own choice.
                         let target = others[round / 2 % 2]
                         let words = ["KV.TRANSFER-LEADER"] + (round % 2 == 0 ? ["\(target.id)"] : [])
                         let begin = ContinuousClock.now
@@ -98,7 +98,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func transferSaysWhyItCannotBeDone() throws {
+        @Test func failedTransferReportsTheReason() throws {
             try TestCluster.run { cluster in
                 let leader = try cluster.waitUntilReady()
                 let follower = try #require(cluster.nodes.first { $0.id != leader.id })
@@ -109,7 +109,7 @@ extension ClusterTests {
                     try follower.connect().call("KV.TRANSFER-LEADER")
                         == .failure("NOTLEADER node \(leader.id) leads: ask it"))
                 for node in cluster.nodes where node.id != leader.id { node.kill() }
-                try eventually("the leader knows that it is alone") {
+                try eventually("the leader notices that its peers are down") {
                     try client.call("KV.TRANSFER-LEADER").isError
                 }
             }

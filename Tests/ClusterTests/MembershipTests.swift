@@ -4,7 +4,7 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Nodes come and go under load, by the commands that operators use.
+    /// Adding and removing nodes under load, with `kvctl`.
     @Suite struct Membership {
         private func tool(_ cluster: TestCluster, _ node: Int, _ words: String...) throws -> String {
             let result = try Run([Programs.tool, "--server", "127.0.0.1:\(cluster[node].clientPort)", "member"] + words)
@@ -29,12 +29,12 @@ extension ClusterTests {
         }
 
         private func waitForEnd(of id: Int, in cluster: TestCluster) throws {
-            try eventually("node \(id) ends by itself", seen: { cluster.lastWords }) { !cluster[id].isRunning }
+            try eventually("node \(id) exits by itself", seen: { cluster.lastWords }) { !cluster[id].isRunning }
             #expect(cluster[id].process?.ending == .exited(0))
             #expect(cluster[id].lastWords.contains("this node was removed from its cluster"))
         }
 
-        @Test(.long) func nothingIsLostWhileNodesComeAndGo() throws {
+        @Test(.long) func nothingIsLostDuringMembershipChanges() throws {
             var options = TestCluster.Options()
             options.joining = 3
             try TestCluster.run(options) { cluster in
@@ -45,14 +45,14 @@ extension ClusterTests {
                     try load.waitForProgress(200)
                     #expect(try members(cluster, 2) == [1: "voting", 2: "voting", 3: "voting", 4: "voting", 5: "voting"])
 
-                    // Node 1 is lost, and another machine takes its place. It may be started before it is a member.
+                    // Node 1 fails and is replaced. The replacement may be started before it is a member.
                     cluster[1].kill()
                     try cluster[6].start()
                     let output = try tool(cluster, 2, "replace", "1", "127.0.0.1:\(cluster[6].peerPort)", "--wait", "50")
                     #expect(output.hasSuffix("node 6 has replaced node 1\n"), "\(output)")
                     try load.waitForProgress(200)
 
-                    // Back to three, whoever leads.
+                    // Shrink back to three nodes, whichever is the leader.
                     for id in [4, 6] {
                         cluster[id].expectEnd()
                         _ = try tool(cluster, 2, "remove", "\(id)")
@@ -61,7 +61,7 @@ extension ClusterTests {
                     }
                     #expect(try members(cluster, 2) == [2: "voting", 3: "voting", 5: "voting"])
                 }
-                // Its machine comes back: it is told, and ends.
+                // Node 1 restarts, learns that it was removed, and exits.
                 cluster[1].expectEnd()
                 try cluster[1].start()
                 cluster[1].expectEnd()
@@ -88,7 +88,7 @@ extension ClusterTests {
             for id in [1, 7, 3, 2, 6, 4] { try cluster.expect("cluster", "remove", "\(id)") }
             #expect(try cluster.nodes().keys.sorted() == [5])
             #expect(try cluster.expect("get", "greeting") == "hello\n")
-            // It starts again as what it has become.
+            // The cluster restarts with its new membership.
             try cluster.expect("cluster", "down")
             try cluster.expect("cluster", "up", "--detach")
             #expect(try cluster.expect("get", "greeting") == "hello\n")

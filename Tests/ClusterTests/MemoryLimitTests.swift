@@ -9,7 +9,7 @@ extension ClusterTests {
             if case .error(let text) = reply { text.starts(with: "OOM node ".utf8) } else { false }
         }
 
-        /// The highest resident size that a node has had.
+        /// The peak resident memory of a node.
         private func peakBytes(of node: TestNode) throws -> Int {
             let status = try String(contentsOfFile: "/proc/\(try #require(node.process).id)/status", encoding: .utf8)
             let line = try #require(status.split(separator: "\n").first { $0.hasPrefix("VmHWM:") })
@@ -77,7 +77,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func nodesRefuseWhatTheyCannotHoldAndRestart() throws {
+        @Test func nodesRefuseWritesBeyondTheirMemoryAndCanRestart() throws {
             let wrapper = ["sh", "-c", "ulimit -c 0; ulimit -d 250000; exec \"$@\"", "sh"]
             try TestCluster.run(TestCluster.Options(wrappers: [1: wrapper, 2: wrapper, 3: wrapper])) { cluster in
                 var client = try cluster[1].connect()

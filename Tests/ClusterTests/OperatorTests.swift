@@ -8,11 +8,11 @@ extension ClusterTests {
             #expect(run.ending != .exited(0) && run.errors.contains(text), "\(run)", sourceLocation: sourceLocation)
         }
 
-        @Test func aNodeRunsByItsFileAndIsCheckedMeanwhile() throws {
+        @Test func aNodeRunsFromItsConfigFileAndCheckWorksWhileItRuns() throws {
             let cluster = try ToolCluster(nodes: 1)
             let (path, log) = ("\(cluster.place.path)/kvd.conf", "\(cluster.place.path)/log")
             let template = try Run([Programs.server, "--generate", "config"]).output
-            // Every default that the template shows can be written as it stands.
+            // Every default in the template is valid when uncommented.
             let defaults = template.split(separator: "\n").filter {
                 !$0.hasPrefix("# ") && !$0.contains("<") && !$0.contains("listen ")
             }
@@ -43,7 +43,7 @@ extension ClusterTests {
             #expect(try node.wait() == .exited(0))
         }
 
-        @Test func membersHaveAddressesOfTheirOwnAndLeaveTheLocalCluster() throws {
+        @Test func memberAddRejectsUsedAddressesAndRemoveUpdatesTheLocalCluster() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             let leader = "\(Int(cluster.clientPort) + (try cluster.leader()) - 1)"
@@ -56,12 +56,12 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
             #expect(try cluster.nodes().keys.sorted() == [1, 2])
             try cluster.up()
-            // From elsewhere, where the cluster's file is not at hand.
+            // Remove a member without access to the local cluster's file.
             try cluster.expect("--data", cluster.place.path, "-s", "\(cluster.clientPort)", "member", "remove", "2")
             try eventually("node 2 is not listed") { try cluster.nodes().keys.sorted() == [1] }
         }
 
-        @Test func aStoppedNodeShowsThroughAnyServer() throws {
+        @Test func aStoppedNodeIsReportedThroughAnyServer() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             let server = "\(cluster.clientPort)"

@@ -6,7 +6,7 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Strangers and mistaken nodes on the peer port.
+    /// Invalid input and misconfigured nodes on the peer port.
     @Suite struct PeerInput {
         /// Waits until a node has logged a line with all these words.
         private func expectLog(_ node: TestNode, _ words: String...) throws {
@@ -20,7 +20,7 @@ extension ClusterTests {
             try TestCluster.run { cluster in
                 let journals = try Load.run(on: cluster) { load in
                     for node in cluster.nodes {
-                        // A frame that claims to be long; an HTTP client; a Redis client; a frame with a wrong checksum.
+                        // A frame with an oversized length, an HTTP client, a Redis client, and a frame with a wrong checksum.
                         let long = try Client(port: node.peerPort)
                         try long.send(bytes: [UInt8](repeating: 0xFF, count: 64))
                         #expect(try long.waitForEnd() != .timedOut)
@@ -53,7 +53,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func silentPeerConnectionsAreClosedInTime() throws {
+        @Test func silentPeerConnectionsTimeOut() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let silent = try Client(port: cluster[1].peerPort)
                 #expect(try silent.waitForEnd() == .closed)
@@ -62,7 +62,7 @@ extension ClusterTests {
             }
         }
 
-        /// A hello as a node of this release says it.
+        /// Encodes a hello of the current release.
         private func hello(cluster: UInt64, sender: UInt32, receiver: UInt32, version: UInt32 = PeerHello.protocolVersion)
             -> [UInt8]
         {
@@ -90,17 +90,17 @@ extension ClusterTests {
                         node.lastWords.split(separator: "\n").contains { line in words.allSatisfy { line.contains($0) } }
                     }
                 }
-                try cluster.expectHealthy("after strange hellos")
+                try cluster.expectHealthy("after invalid hellos")
             }
         }
 
-        @Test func nodeStartedWithAnotherClusterIDIsRefusedAndDisturbsNobody() throws {
+        @Test func nodeWithAnotherClusterIDIsRefusedWithoutAffectingTheCluster() throws {
             try TestCluster.run { cluster in
                 let stranger = cluster[3]
                 let journals = try Load.run(on: cluster, nodes: [cluster[1], cluster[2]]) { load in
                     stranger.kill()
                     try FileManager.default.removeItem(atPath: stranger.dataPath)
-                    // The last of an option given twice counts.
+                    // If an option is given twice, the last value is used.
                     try stranger.start(["--cluster-id", "0123456789abcdef0123456789abcdef"])
                     try expectLog(stranger, "refused this one", "cluster id")
                     for node in [cluster[1], cluster[2]] { try expectLog(node, "refused the peer", "belongs to another cluster") }

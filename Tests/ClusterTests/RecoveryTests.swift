@@ -88,7 +88,7 @@ extension ClusterTests {
             let client = try Client(port: old.clientPort)
             #expect(try client.call("SET", "greeting", "héllo\n") == .ok)
             let written = Date()
-            try eventually("the clock has moved on") { Date().timeIntervalSince(written) > 0.01 }
+            try eventually("the clock has advanced") { Date().timeIntervalSince(written) > 0.01 }
             #expect(try client.call("FLUSHALL") == .ok)
             let new = try ToolCluster()
             let running = try new.run("recover", old.data)

@@ -4,7 +4,7 @@ import LongTests
 import Testing
 
 extension ClusterTests {
-    /// `kvctl snapshot` beside take, show and verify, as an operator uses it.
+    /// The `kvctl snapshot` commands other than take, show and verify.
     @Suite struct SnapshotCommands {
         /// A cluster with 20 keys.
         private func cluster() throws -> ToolCluster {
@@ -24,7 +24,7 @@ extension ClusterTests {
             ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).sorted()
         }
 
-        @Test func fetchCollectsWhatTheNodesHaveAndSaysWhatIsGone() throws {
+        @Test func fetchCollectsAvailablePartsAndReportsMissingOnes() throws {
             let cluster = try cluster()
             let (taken, fetched) = ("\(cluster.place.path)/taken", "\(cluster.place.path)/fetched")
             let took = try object(try cluster.expect("snapshot", "take", "--strict", "--node", "2", "--json", taken))
@@ -39,7 +39,7 @@ extension ClusterTests {
                 #expect(FileManager.default.contentsEqual(atPath: "\(taken)/\(name)", andPath: "\(fetched)/\(name)"), "\(name)")
             }
 
-            // What is not there is said, and leaves nothing behind.
+            // A failed command reports the reason and leaves no files.
             let place = "\(cluster.place.path)/none"
             for (words, code, text) in [
                 (["fetch", "5", place], Int32(1), "no node has snapshot 5"), (["fetch", "0", place], 64, "a number above 0"),
@@ -73,13 +73,13 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test(.long) func killedFetchLeavesNothingThatPassesForASnapshot() throws {
+        @Test(.long) func killedFetchLeavesNothingThatLooksLikeASnapshot() throws {
             let cluster = try cluster()
             let taken = "\(cluster.place.path)/taken"
             let took = try object(try cluster.expect("snapshot", "take", "--json", taken))
             let id = try #require(took["id"] as? String)
 
-            // Killed in the middle, while node 3 hangs: what is there is never taken for a snapshot.
+            // Kill the fetch while it waits for paused node 3. No command may accept the incomplete directory as a snapshot.
             try cluster.expect("cluster", "pause", "3")
             let half = "\(cluster.place.path)/half"
             let killed = try ChildProcess(
@@ -97,7 +97,7 @@ extension ClusterTests {
         }
 
         @Test(.long, arguments: ["take", "fetch", "fetch --allow-missing"])
-        func takeAndFetchLeaveNothingBehindWhenASignalEndsThem(command: String) throws {
+        func takeAndFetchCleanUpWhenInterruptedByASignal(command: String) throws {
             let cluster = try cluster()
             let took = try object(try cluster.expect("snapshot", "take", "--json", "\(cluster.place.path)/taken"))
             let id = try #require(took["id"] as? String)
@@ -106,9 +106,9 @@ extension ClusterTests {
             let words = command.split(separator: " ").map(String.init) + (command == "take" ? [] : [id])
             let tool = try ChildProcess(
                 [Programs.tool, "--data", cluster.data, "snapshot"] + words + [half], output: "/dev/null", errors: output)
-            // It waits: for node 3's part of the snapshot, or for an answer about it.
+            // The command is now waiting for node 3, either for its part or for its reply.
             let sign = command == "take" ? [] : ["node-1.part", "node-2.part"]
-            try eventually("it is under way", seen: { "\(names(half))" }) {
+            try eventually("the command is running", seen: { "\(names(half))" }) {
                 FileManager.default.fileExists(atPath: half) && Array(names(half).prefix(2)) == sign
             }
             tool.signal(SIGINT)
@@ -157,11 +157,11 @@ extension ClusterTests {
             TemporaryDirectory.tail(path, bytes: 1 << 20).split(separator: "\n").count { $0.contains(word) }
         }
 
-        @Test(.long) func scheduleKeepsTheLastAndTouchesNothingElse() throws {
+        @Test(.long) func scheduleKeepsTheNewestSnapshotsAndTouchesNoOtherFiles() throws {
             let cluster = try cluster()
             let files = FileManager.default
             let shelf = "\(cluster.place.path)/shelf"
-            // What an earlier run left, what somebody else put there, and what only looks like one.
+            // Leftovers of an earlier run, unrelated files, and directories that only look like snapshots.
             for (path, name) in [
                 ("20200101T000000Z.unfinished", "node-1.part.77.tmp"), ("20200101T000000Z-5.removing", "node-1.part"),
                 ("20200102T000000Z.unfinished", "notes"), ("20200103T000000Z-7", "manifest"), ("mine", "manifest"),
@@ -180,7 +180,7 @@ extension ClusterTests {
                 names(shelf).filter { $0.hasPrefix("2") && !$0.hasPrefix("2020") && !$0.contains(".") && !$0.contains("partial") }
             }
             try eventually("four snapshots are taken", seen: seen) { lines(output, "verified") >= 4 }
-            // The nodes have removed what is verified.
+            // Verified snapshots are removed from the nodes.
             let first = try #require(seen().firstMatch(of: /snapshot (\d+) of node/)).1
             #expect(try !cluster.expect("snapshot", "list").contains(first))
             let second = try Run(words)
@@ -197,14 +197,16 @@ extension ClusterTests {
             #expect(seen().contains("did not remove '\(shelf)/20200103T000000Z-7'") && seen().contains("notes"), "\(seen())")
             #expect(lines(output, "of node \(try cluster.leader())") > 0, "\(seen())")
 
-            // Without a majority there are partial ones, and with nobody none: the whole ones stay.
+            // Without a quorum snapshots are partial, and with all nodes down there are none. The complete ones are kept.
             for node in [1, 2] { try cluster.expect("cluster", "kill", "\(node)") }
             try eventually("three partial ones are taken", seen: seen) {
                 lines(output, "partial") >= 5 && seen().contains("has no leader")
             }
             #expect(whole().count == 2, "\(names(shelf))")
             try cluster.expect("cluster", "kill", "3")
-            try eventually("it is said that none can be taken", seen: seen) { seen().contains("older snapshots are kept") }
+            try eventually("the schedule reports that it can't take a snapshot", seen: seen) {
+                seen().contains("older snapshots are kept")
+            }
             schedule.signal(SIGTERM)
             #expect(try schedule.wait() == .exited(0), "\(seen())")
             #expect(whole().count == 2 && names(shelf).count { $0.hasSuffix("-partial") } <= 2, "\(names(shelf))")
@@ -212,8 +214,8 @@ extension ClusterTests {
             for name in whole() { try cluster.expect("snapshot", "verify", "\(shelf)/\(name)") }
         }
 
-        /// The service is started while a node is away that it was told of, and does not have to know more.
-        @Test(.long) func scheduleBeginsWithoutANodeAndTakesItInWhenItIsBack() throws {
+        /// The schedule starts while one of its listed servers is down. It discovers the other nodes by itself.
+        @Test(.long) func scheduleStartsWithANodeDownAndIncludesItLater() throws {
             let cluster = try cluster()
             try cluster.expect("cluster", "kill", "1")
             _ = try cluster.leader(besides: 1)
@@ -229,7 +231,7 @@ extension ClusterTests {
             func seen() -> String { TemporaryDirectory.tail(output, bytes: 1 << 20) }
             try eventually("there are snapshots of two nodes", seen: seen) { seen().contains("2 parts") }
             try cluster.expect("cluster", "start", "1")
-            try eventually("there are snapshots of three", seen: seen) { seen().contains("verified, 3 parts") }
+            try eventually("there are snapshots of three nodes", seen: seen) { seen().contains("verified, 3 parts") }
             service.signal(SIGTERM)
             #expect(try service.wait() == .exited(0), "\(seen())")
         }

@@ -4,7 +4,7 @@ import LongTests
 import Testing
 
 extension ClusterTests {
-    /// `kvctl snapshot restore`, and what snapshots do with input that is not as it should be.
+    /// `kvctl snapshot restore`, and how the snapshot commands handle invalid input.
     @Suite struct SnapshotFiles {
         private let files = FileManager.default
 
@@ -18,7 +18,7 @@ extension ClusterTests {
             _ = try client.call("XADD", "stream", "1-1", "field", "value")
         }
 
-        @Test func restoredClusterHasWhatTheSnapshotHas() throws {
+        @Test func restoredClusterHasTheSnapshotsData() throws {
             let old = try ToolCluster()
             try old.up()
             try fill(old)
@@ -28,7 +28,7 @@ extension ClusterTests {
             try old.expect("cluster", "kill", "3")
             #expect(try old.run("snapshot", "take", "--node", "1", "--timeout", "3000", partial).ending == .exited(1))
 
-            // Not over what there is, running or not.
+            // Restore never overwrites an existing cluster, running or stopped.
             let before = names(old.data)
             let taken = try old.run("snapshot", "restore", backup)
             #expect(taken.ending == .exited(1) && taken.errors.contains("is running"), "\(taken)")
@@ -39,7 +39,7 @@ extension ClusterTests {
             let busy = try Run([Programs.tool, "--data", old.place.path, "snapshot", "restore", backup])
             #expect(busy.ending == .exited(1) && busy.errors.contains("is not empty"), "\(busy)")
 
-            // A part is missing: only when that is asked for.
+            // A snapshot with a missing part is restored only with --allow-partial.
             let half = try ToolCluster()
             let refused = try half.run("snapshot", "restore", partial)
             #expect(
@@ -49,7 +49,7 @@ extension ClusterTests {
             let allowed = try half.expect("snapshot", "restore", "--allow-partial", "--nodes", "1", partial)
             #expect(allowed.contains("missing: node 3") && allowed.contains("may be lost"), "\(allowed)")
 
-            // As many nodes as are wanted, each with everything.
+            // The new cluster can have any size, and each node gets all the data.
             for nodes in [1, 3] {
                 let new = try ToolCluster()
                 let said = try new.expect(
@@ -72,7 +72,7 @@ extension ClusterTests {
                 try new.expect("cluster", "down")
             }
 
-            // One that was interrupted is no cluster, and is not made one.
+            // An interrupted restore leaves a directory that neither starts nor is overwritten.
             let broken = try ToolCluster()
             try broken.expect(
                 "snapshot", "restore", "--client-port", "\(broken.clientPort)", "--peer-port", "\(broken.peerPort)", backup)
@@ -85,7 +85,7 @@ extension ClusterTests {
 
         // MARK: bad input
 
-        /// Every command that reads a snapshot refuses this one and names what is wrong.
+        /// Expects every command that reads a snapshot to refuse this one and name the problem.
         private func expectRefused(_ cluster: ToolCluster, _ path: String, _ text: String, _ note: String) throws {
             for words in [["show"], ["verify"], ["diagram"], ["diff", path], ["restore"]] {
                 let result = try Run([Programs.tool, "--data", "\(cluster.place.path)/restored", "snapshot"] + words + [path])
@@ -95,7 +95,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func filesThatAreNotOneSnapshotAreRefusedByName() throws {
+        @Test func invalidSnapshotFilesAreRefusedAndNamedInTheError() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             try fill(cluster)
@@ -126,23 +126,23 @@ extension ClusterTests {
             let cases: [(file: String, contents: Data?, text: String, note: String)] = [
                 ("node-2.part", changed(part, at: part.count / 2), "node-2.part' is damaged", "a flipped bit"),
                 ("node-2.part", changed(part, at: 20), "node-2.part' is damaged", "a flipped bit in the header"),
-                ("node-2.part", part.dropLast(4096), "node-2.part' is damaged", "cut at a block"),
-                ("node-2.part", part.dropLast(1), "node-2.part' is damaged", "cut by a byte"),
-                ("node-2.part", part + Data([0]), "node-2.part' is damaged", "a byte too many"),
+                ("node-2.part", part.dropLast(4096), "node-2.part' is damaged", "truncated by a block"),
+                ("node-2.part", part.dropLast(1), "node-2.part' is damaged", "truncated by a byte"),
+                ("node-2.part", part + Data([0]), "node-2.part' is damaged", "one extra byte"),
                 ("node-2.part", Data(), "node-2.part' is damaged", "empty"),
                 ("node-2.part", try bytes("\(good)/node-1.part"), "node-2.part' is the part of node 1", "swapped"),
                 ("node-2.part", try bytes("\(later)/node-2.part"), "node-2.part' belongs to snapshot", "of a later snapshot"),
                 ("node-2.part", try bytes("\(strange)/node-2.part"), "node-2.part' is not of this", "of another cluster"),
                 ("node-2.part", version(part, 9), "node-2.part' has format version 9", "a newer format"),
                 ("node-2.part", version(part, 0), "node-2.part' has format version 0", "an older format"),
-                ("node-2.part", manifest, "node-2.part' is damaged", "a manifest for a part"),
+                ("node-2.part", manifest, "node-2.part' is damaged", "a manifest instead of a part"),
                 ("manifest", changed(manifest, at: 4200), "manifest' is damaged", "a damaged manifest"),
-                ("manifest", manifest.dropLast(4096), "manifest' is damaged", "a manifest that is cut"),
+                ("manifest", manifest.dropLast(4096), "manifest' is damaged", "a truncated manifest"),
                 ("manifest", Data(), "manifest' is damaged", "an empty manifest"),
-                ("manifest", part, "it holds no manifest", "a part for a manifest"),
+                ("manifest", part, "it holds no manifest", "a part instead of a manifest"),
                 ("manifest", try bytes("\(later)/manifest"), "belongs to snapshot", "the manifest of a later snapshot"),
                 ("manifest", version(manifest, 9), "manifest' has format version 9", "a newer manifest"),
-                ("manifest", nil, "it has no manifest", "a take that was ended"),
+                ("manifest", nil, "it has no manifest", "an interrupted take"),
             ]
             for bad in cases {
                 let path = "\(cluster.place.path)/bad"
@@ -154,18 +154,18 @@ extension ClusterTests {
             }
             try expectRefused(cluster, "\(cluster.place.path)/nothing", "can't open the snapshot", "no directory")
             try expectRefused(cluster, cluster.data, "is not a snapshot", "a data directory")
-            // What is damaged can be done without, when that is asked for.
+            // With --allow-partial, a damaged part is skipped.
             let healthy = try bytes("\(good)/node-3.part")
             try changed(healthy, at: healthy.count / 2).write(to: URL(fileURLWithPath: "\(good)/node-3.part"))
             let restored = try Run([
                 Programs.tool, "--data", "\(cluster.place.path)/restored", "snapshot", "restore", "--allow-partial", good,
             ])
             #expect(restored.ending == .exited(0) && restored.output.contains("missing: node 3"), "\(restored)")
-            // A part less: what is there is shown, and that one is not.
+            // Verification reports a missing part.
             try files.removeItem(atPath: "\(good)/node-3.part")
             let verified = try cluster.run("snapshot", "verify", good)
             #expect(verified.ending == .exited(1) && verified.output.contains("the part of node 3 is missing"), "\(verified)")
-            // The cluster did not notice any of it.
+            // The running cluster is unaffected.
             #expect(try Client(port: cluster.clientPort).call("GET", "key:1") == .text("value 1"))
             try cluster.expect("cluster", "down")
         }
@@ -173,8 +173,8 @@ extension ClusterTests {
         // MARK: full disks
 
         @Test(.long, .enabled(if: Programs.canMount, "needs a mount namespace of its own (unshare -m)"))
-        func fullDiskInTheMiddleLeavesNothingAndHarmsNobody() throws {
-            // So large that the node is never short of room before its time, and writes no file by itself.
+        func fullDiskDuringASnapshotLeavesNoFilesAndStopsNoNode() throws {
+            // Large enough that the node doesn't run low early and write a state file by itself.
             let disk = try SmallDisk(megabytes: 96)
             let options = TestCluster.Options(wrappers: [3: disk.wrapper], dataPaths: [3: "\(disk.path)/data"])
             try TestCluster.run(options) { cluster in
@@ -188,7 +188,7 @@ extension ClusterTests {
                     try Run(wrapper + [Programs.tool, "--data", data, "snapshot", "take"] + words)
                 }
 
-                // On the operator's side: a disk with less room than the parts need.
+                // The operator's disk is too small for the parts.
                 let small = try SmallDisk(megabytes: 8)
                 let full = try take(["\(small.path)/backup"], wrapper: small.wrapper)
                 #expect(
@@ -197,7 +197,7 @@ extension ClusterTests {
                 #expect(full.errors.contains("snapshot fetch"), "\(full)")
                 #expect(try Run(small.wrapper + ["ls", "-A", small.path]).output.isEmpty)
 
-                // On a node's side: its part is missing, the node and the others go on.
+                // A node's disk is full. Its part is missing, but all nodes keep running.
                 try disk.shrink(leavingMegabytes: 3)
                 let place = "\(cluster.directory.path)/partial"
                 let partial = try take(["--node", "1", "--timeout", "4000", place])
@@ -213,7 +213,7 @@ extension ClusterTests {
             }
         }
 
-        /// What `kvctl` needs to know of a cluster that it did not start.
+        /// Writes the cluster.json that `kvctl` needs for a cluster that it did not start.
         private func writeClusterFile(_ cluster: TestCluster) throws -> String {
             let nodes = cluster.nodes.map { node in
                 [

@@ -3,11 +3,11 @@ import Glibc
 import Testing
 
 extension ClusterTests {
-    /// A node that can't run says why, on standard error, and what to do; its exit code says of which kind it is.
+    /// A node that can't start prints the reason and a remedy to standard error. Its exit code shows the kind of error.
     @Suite struct Startup {
         private static let clusterID = "00112233445566778899aabbccddeeff"
 
-        /// Runs `kvd` on free ports; other options follow.
+        /// Runs `kvd` on free ports, with `more` as additional options.
         private func run(_ more: [String], data: String, wrapper: [String] = []) throws -> Run {
             let ports = try Ports(2)
             return try Run(
@@ -25,7 +25,7 @@ extension ClusterTests {
             for word in words { #expect(result.errors.contains(word), "\(word) in: \(result)", sourceLocation: sourceLocation) }
         }
 
-        @Test func dataDirectoryInUseIsRefusedAndItsOwnerGoesOn() throws {
+        @Test func dataDirectoryInUseIsRefusedAndItsOwnerKeepsRunning() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let owner = try #require(cluster[1].process)
                 expect(
@@ -35,7 +35,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func portInUseIsNamed() throws {
+        @Test func portInUseIsReported() throws {
             try TestCluster.run(TestCluster.Options(nodes: 1)) { cluster in
                 let place = try TemporaryDirectory()
                 let client = "127.0.0.1:\(cluster[1].clientPort)"
@@ -46,16 +46,16 @@ extension ClusterTests {
                 expect(
                     try run(["--peer-listen", peer], data: "\(place.path)/data"), exits: 1, saying: peer, "port is in use",
                     "choose another port")
-                // Nothing was made before that was found.
+                // The node failed before it created its data directory.
                 #expect(!FileManager.default.fileExists(atPath: "\(place.path)/data"))
                 try cluster.expectHealthy("after a second listener")
             }
         }
 
-        @Test func nodeThatNobodyTalksToBeginsByItself() throws {
+        @Test func nodeStartsWithoutAnyPeerOrClient() throws {
             let cluster = try TestCluster()
             try cluster[1].start()
-            try eventually("it has begun its run", seen: { cluster.lastWords }) { cluster[1].lastWords.contains(": log of") }
+            try eventually("the node has started", seen: { cluster.lastWords }) { cluster[1].lastWords.contains(": log of") }
         }
 
         @Test func directoryOfAnotherClusterOrNodeIsRefused() throws {
@@ -71,14 +71,14 @@ extension ClusterTests {
             expect(
                 try run(["--cluster-id", cluster.clusterID, "--id", "2"], data: cluster[1].dataPath), exits: 1,
                 saying: "belongs to node 1", "--id 2", "another directory with --data")
-            // It is as it was.
+            // The directory is unchanged.
             #expect(try FileManager.default.contentsOfDirectory(atPath: cluster[1].dataPath).sorted() == files)
             try cluster[1].start()
             try cluster.waitUntilReady()
             #expect(try cluster[1].connect().call("GET", "key") == .text("value"))
         }
 
-        /// Alone it would elect itself, take writes, and later win over those that the others had acknowledged.
+        /// Otherwise it would elect itself, accept writes, and later override writes that the other nodes had acknowledged.
         @Test func memberStartedAloneIsRefused() throws {
             try TestCluster.run { cluster in
                 #expect(try cluster[3].terminate() == .exited(0))
@@ -92,7 +92,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func directoryThatCannotBeMadeOrWrittenIsRefused() throws {
+        @Test func directoryThatCannotBeCreatedOrWrittenIsRefused() throws {
             let place = try TemporaryDirectory()
             try Data("text".utf8).write(to: URL(filePath: "\(place.path)/file"))
             expect(
@@ -113,7 +113,7 @@ extension ClusterTests {
                 saying: "\(place.path)/data", "Read-only file system", "make it writable")
         }
 
-        /// Runs a program as a user that owns nothing.
+        /// A command prefix that runs a program as an unprivileged user.
         private static let asNobody =
             getuid() == 0 ? ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"] : []
 
@@ -130,7 +130,7 @@ extension ClusterTests {
                 "Permission denied", "make it writable")
         }
 
-        @Test func wrongCommandLinesAreExplained() throws {
+        @Test func invalidCommandLinesAreExplained() throws {
             let place = try TemporaryDirectory()
             let data = "\(place.path)/data"
             for (options, words) in [
@@ -169,7 +169,7 @@ extension ClusterTests {
             let segment = try #require(names.filter { $0.hasPrefix("log-") }.sorted().first, "\(names)")
             let path = "\(cluster[1].dataPath)/\(segment)"
             let file = try #require(FileHandle(forUpdatingAtPath: path))
-            // In the middle of what is written: a block that others follow.
+            // Corrupt a block in the middle of the log, with valid blocks after it.
             try file.seek(toOffset: 5 * 4096 + 60)
             let byte = try #require(try file.read(upToCount: 1)).first ?? 0
             try file.seek(toOffset: 5 * 4096 + 60)

@@ -4,7 +4,7 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// The log stays short, and who was away too long gets a state file; nothing is lost or done twice by that.
+    /// The log is compacted, and a node that was down too long gets a state file. No write is lost or applied twice.
     @Suite struct StateFiles {
         private func field(_ name: String, of node: TestNode) throws -> Int? {
             let text = try node.connect().call("INFO", "persistence").text ?? ""
@@ -15,7 +15,7 @@ extension ClusterTests {
         /// Bytes of all files in a node's data directory.
         private func bytes(_ node: TestNode) throws -> Int {
             try FileManager.default.contentsOfDirectory(atPath: node.dataPath).reduce(0) { sum, name in
-                // A file may go while we look.
+                // A file may be removed during the listing.
                 let attributes = try? FileManager.default.attributesOfItem(atPath: "\(node.dataPath)/\(name)")
                 return sum + (attributes?[.size] as? Int ?? 0)
             }
@@ -30,8 +30,8 @@ extension ClusterTests {
             }
         }
 
-        @Test(.long) func aFollowerThatWasDownWhileTheLogWasTrimmedCatchesUp() throws {
-            // Segments of 4 MiB, state files of half a MiB: 100 MB are written, and a few segments stay.
+        @Test(.long) func aFollowerThatWasDownDuringCompactionCatchesUp() throws {
+            // With 4 MiB segments and state files of half a MiB, only a few segments remain after 100 MB of writes.
             let options = TestCluster.Options(arguments: ["--state-file-log-bytes", "\(1 << 20)"])
             try TestCluster.run(options) { cluster in
                 let journals = try Load.run(on: cluster) { load in
@@ -41,7 +41,7 @@ extension ClusterTests {
                     let applied = try #require(away.status()).appliedIndex
                     away.kill()
                     try write(1000, leader)
-                    try eventually("the log begins behind what the node has", seen: { cluster.lastWords }) {
+                    try eventually("the log is compacted beyond the stopped node's index", seen: { cluster.lastWords }) {
                         try cluster.nodes.filter(\.isRunning).allSatisfy {
                             try field("log_first_index", of: $0) ?? 0 > applied + 100
                         }
@@ -56,7 +56,7 @@ extension ClusterTests {
                         #expect(size < 64 << 20, "node \(node.id) has \(size) bytes\n\(cluster.lastWords)")
                         #expect(try field("rdb_saves", of: node) ?? 0 > 5)
                     }
-                    // Everybody starts from a state file and what is behind it.
+                    // Every node restarts from a state file and the log after it.
                     for node in cluster.nodes { node.kill() }
                     for node in cluster.nodes { try node.start() }
                     try cluster.waitUntilReady()
@@ -88,7 +88,7 @@ extension ClusterTests {
                 let reader = try node.connect()
                 for number in 0...100 { #expect(try reader.call("GET", "key:\(number)") == .text("\(number)")) }
                 #expect(node.lastWords.contains("state file through entry"))
-                // The one behind the file.
+                // Only the write after the state file counts as unsaved.
                 let info = try reader.call("INFO", "persistence").text
                 #expect(info?.contains("rdb_changes_since_last_save:1\r\n") == true)
             }

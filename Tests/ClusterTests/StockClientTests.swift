@@ -3,7 +3,7 @@ import LongTests
 import Testing
 
 extension ClusterTests {
-    /// Clients as everybody has them, unmodified.
+    /// Unmodified Redis clients.
     @Suite struct StockClients {
         @Test(.enabled(if: Programs.has("redis-cli"), "needs redis-cli (Debian: redis-tools)"))
         func redisCliWorksOnAnyNode() throws {
@@ -26,7 +26,7 @@ extension ClusterTests {
                     #expect(try cli("NO-SUCH").hasPrefix("ERR unknown command 'NO-SUCH'"))
                     #expect(try cli("--scan", "--pattern", "greet*") == "greeting\n")
                 }
-                // From standard input, as scripts do.
+                // Commands piped to standard input.
                 let port = cluster[2].clientPort
                 let piped = try Run(["sh", "-c", "printf 'SET piped 1\\nINCR piped\\nGET piped\\n' | redis-cli -p \(port)"])
                 #expect(piped.output == "OK\n2\n2\n", "\(piped)")
@@ -38,15 +38,15 @@ extension ClusterTests {
             }
         }
 
-        /// Libraries that find the nodes by themselves connect to what ROLE and INFO name.
-        @Test func everyAddressThatIsNamedAnswers() throws {
+        /// Client libraries that discover nodes connect to the addresses in ROLE and INFO.
+        @Test func everyAdvertisedAddressAnswers() throws {
             try TestCluster.run { cluster in
                 try cluster.waitUntilReady()
                 let ports = Set(cluster.nodes.map { Int($0.clientPort) })
                 for node in cluster.nodes {
                     let client = try node.connect()
                     var named: Set<Int> = []
-                    try eventually("node \(node.id) is linked with the others") {
+                    try eventually("node \(node.id) is connected to its peers") {
                         guard let role = try client.call("ROLE").elements, role.count == 3 else { return false }
                         #expect(role[0].text == "master")
                         named = Set(role[2].elements?.compactMap { Int($0.elements?[1].text ?? "") } ?? [])
@@ -114,11 +114,11 @@ extension ClusterTests {
             }
         }
 
-        /// With a cluster of its own, of which a node hangs and another is killed meanwhile.
+        /// Each case starts its own cluster, pauses one node and kills another.
         @Test(
             .long, .enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"),
             arguments: ["guide_failover", "guide_scripts", "redis_py_sentinel", "redis_py_cluster"])
-        func programsComeThroughAFailover(tour: String) throws {
+        func applicationsSurviveAFailover(tour: String) throws {
             let tours = "\(Programs.peers)/../programs/run"
             let result = try Run(["python3", tours, "--bin", Programs.directory, tour], within: .seconds(180))
             #expect(
@@ -128,7 +128,7 @@ extension ClusterTests {
                 "\(result)")
         }
 
-        /// A client library that reconnects by itself, in front of a node that dies: it goes on with another node's port.
+        /// A redis-py client that uses the surviving nodes keeps counting while the leader is killed.
         @Test(.enabled(if: Programs.hasRedisPy, "needs python3 with the package redis (pip install redis)"))
         func redisPyOnSurvivorsNoticesNoFailover() throws {
             try TestCluster.run { cluster in

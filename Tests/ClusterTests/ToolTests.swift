@@ -3,14 +3,14 @@ import Glibc
 import Testing
 
 extension ClusterTests {
-    /// `kvctl cluster` and its friends, as an operator uses them.
+    /// `kvctl cluster` and related commands, as an operator uses them.
     @Suite struct Tool {
-        @Test func clusterIsMadeShownBrokenMendedAndStopped() throws {
+        @Test func clusterIsCreatedSurvivesFaultsAndRestarts() throws {
             let cluster = try ToolCluster()
             let up = try cluster.up()
             #expect(up.ending == .exited(0) && up.output.contains("redis-cli -p"), "\(up)")
 
-            // What the status shows, as programs read it.
+            // The JSON status.
             let nodes = try cluster.nodes()
             #expect(nodes.keys.sorted() == [1, 2, 3])
             for (id, node) in nodes {
@@ -24,11 +24,11 @@ extension ClusterTests {
             let status = try cluster.expect("cluster", "status")
             #expect(status.contains("leader") && status.contains("follower"), "\(status)")
 
-            // Redis commands through it.
+            // Redis commands through `kvctl`.
             #expect(try cluster.expect("set", "greeting", "hello").contains("OK"))
             #expect(try cluster.expect("get", "greeting").contains("hello"))
 
-            // The leader dies; the others go on.
+            // Kill the leader; the other nodes keep serving.
             let first = try cluster.leader()
             try cluster.expect("cluster", "kill", "\(first)")
             #expect(try cluster.state(first) == "stopped")
@@ -41,7 +41,7 @@ extension ClusterTests {
             try cluster.expect("cluster", "start", "\(first)")
             #expect(try cluster.state(first) == "running")
 
-            // The new leader hangs; the others go on.
+            // Pause the new leader; the other nodes keep serving.
             let hanging = try cluster.leader()
             try cluster.expect("cluster", "pause", "\(hanging)")
             #expect(try cluster.state(hanging) == "paused")
@@ -53,7 +53,7 @@ extension ClusterTests {
             try cluster.expect("transfer-leader", "--to", "\(target)")
             #expect(try cluster.leader() == target)
 
-            // Stopped and started again it has its data.
+            // The data survives a restart of the cluster.
             let taken = try cluster.run("cluster", "up", "--detach")
             #expect(taken.ending == .exited(1) && taken.errors.contains("already running"), "\(taken)")
             try cluster.expect("cluster", "down")
@@ -82,8 +82,8 @@ extension ClusterTests {
             #expect(try (1...3).allSatisfy { try cluster.state($0) == "stopped" }, "\(TemporaryDirectory.tail(output))")
         }
 
-        /// A node's place is free when whoever ended it is told so, or at the latest when the next one is started.
-        @Test func nodeIsStartedRightAfterItsEnd() throws {
+        /// A node can be started right after it was killed, even if the old process hasn't released its ports and directory yet.
+        @Test func nodeCanBeStartedRightAfterItIsKilled() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             for round in 1...3 {
@@ -92,12 +92,12 @@ extension ClusterTests {
                 try cluster.expect("cluster", "start", "3")
                 #expect(try cluster.state(3) == "running", "round \(round)")
             }
-            // 'up' starts those that don't run.
+            // `cluster up` starts the nodes that aren't running.
             try cluster.expect("cluster", "kill", "2")
             let others = try cluster.up()
             #expect(others.ending == .exited(0), "\(others)")
             #expect(try (1...3).allSatisfy { try cluster.state($0) == "running" })
-            // Through the first node that answers, which is node 1.
+            // SHUTDOWN goes to the first node that answers, which is node 1.
             let ended = try cluster.run("shutdown")
             #expect(ended.ending == .exited(0) && ended.output.isEmpty && ended.errors.isEmpty, "\(ended)")
             #expect(try cluster.state(1) == "stopped")
@@ -121,14 +121,14 @@ extension ClusterTests {
             #expect(try cluster.expect("set", "a", "b").contains("OK"))
             #expect(try (1...3).allSatisfy { try cluster.state($0) == "running" } && tool.ending == nil)
             let log = "\(cluster.data)/node-1.log"
-            try eventually("it says so", seen: { TemporaryDirectory.tail(log) }) {
+            try eventually("the node logs the SIGHUP", seen: { TemporaryDirectory.tail(log) }) {
                 TemporaryDirectory.tail(log).contains("SIGHUP: reopened the log file \(log)")
             }
             tool.signal(SIGTERM)
             #expect(try tool.wait() == .exited(0), "\(TemporaryDirectory.tail(output))")
         }
 
-        @Test func stoppedNodesLogIsInspectedAndDamageIsFound() throws {
+        @Test func stoppedNodesLogIsInspectedAndDamageIsDetected() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             for number in 0..<20 { try cluster.expect("set", "key:\(number)", "value") }
@@ -137,7 +137,7 @@ extension ClusterTests {
             let good = try Run([Programs.tool, "log", "inspect", node])
             #expect(good.ending == .exited(0), "\(good)")
             let file = try #require(FileHandle(forUpdatingAtPath: "\(node)/log-0000000000000001"))
-            // In the header of a frame: behind its records a block may have room, where nothing counts.
+            // Corrupt a frame header. A block may have padding after its records, where damage would go unnoticed.
             try file.seek(toOffset: 6 * 4096 + 40)
             try file.write(contentsOf: Data("damage".utf8))
             try file.close()
@@ -146,7 +146,7 @@ extension ClusterTests {
             #expect((bad.output + bad.errors).contains("log-0000000000000001"), "\(bad)")
         }
 
-        @Test func snapshotsAreTakenShownAndVerifiedAndDamageIsFound() throws {
+        @Test func snapshotsAreTakenShownAndVerifiedAndDamageIsDetected() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             for number in 0..<20 { try cluster.expect("set", "key:\(number)", "value") }
@@ -166,7 +166,7 @@ extension ClusterTests {
             let again = try cluster.run("snapshot", "take", whole)
             #expect(again.ending == .exited(1) && again.errors.contains("not empty"), "\(again)")
 
-            // Without a leader there is a picture all the same, of those who are there.
+            // Without a leader, a partial snapshot of the remaining nodes can still be taken.
             for node in [1, 3] { try cluster.expect("cluster", "kill", "\(node)") }
             let part = "\(cluster.place.path)/part"
             let partial = try cluster.run("snapshot", "take", "--node", "2", "--timeout", "500", part)
@@ -176,7 +176,7 @@ extension ClusterTests {
             try cluster.expect("snapshot", "verify", part)
             try cluster.expect("cluster", "down")
 
-            // Parts that are changed, exchanged or cut are refused by name.
+            // Corrupted, swapped or truncated parts are refused, and the error names the node.
             let files = FileManager.default
             let (first, second) = ("\(whole)/node-1.part", "\(whole)/node-2.part")
             let good = try #require(files.contents(atPath: first))

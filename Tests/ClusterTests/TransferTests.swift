@@ -4,10 +4,10 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// Into a cluster from a real redis-server, and out again into another one.
+    /// Importing from a real redis-server, and exporting to another one.
     @Suite(.enabled(if: Programs.has("redis-server"), "needs redis-server (Debian: redis-server)"))
     struct Transfer {
-        @Test func everyTypeMovesInAndOutAgain() throws {
+        @Test func everyTypeIsImportedAndExported() throws {
             let source = try RedisProcess()
             var client = try source.client()
             for command in Transfer.commands { #expect(!(try client.call(command)).isError, "\(command.prefix(3))") }
@@ -21,14 +21,14 @@ extension ClusterTests {
                 #expect(imported.output.contains("\"imported\":\(Transfer.keys),\"kept\":0"), "\(imported)")
                 let inside = try Client(port: cluster.nodes[2].clientPort)
                 try Transfer.expectEqual(client, inside)
-                // Once more: nothing is overwritten without being asked for, and everything is with it.
+                // A second import overwrites nothing, unless --replace is given.
                 let again = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "import", file])
                 #expect(again.ending == .exited(1) && again.output.contains("\(Transfer.keys) already existed"), "\(again)")
                 let over = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "import", "--replace", file])
                 #expect(over.ending == .exited(0), "\(over)")
                 try Transfer.expectEqual(client, inside)
 
-                // Files of the version that is written have no place for deadlines of fields: the fields go without.
+                // The exported RDB version can't store field TTLs, so the fields are exported without them.
                 #expect(try inside.call("HEXPIRE", "hash", "100000", "FIELDS", "1", "f").elements == [.integer(1)])
                 let target = try RedisProcess(prepare: { path in
                     let exported = try Run([Programs.tool, "--server", "127.0.0.1:\(node.clientPort)", "export", path])
@@ -42,7 +42,7 @@ extension ClusterTests {
             }
         }
 
-        @Test func functionsMoveInAndOutAgain() throws {
+        @Test func functionsAreImportedAndExported() throws {
             let source = try RedisProcess()
             let client = try source.client()
             for name in ["one", "two"] {
@@ -102,14 +102,15 @@ extension ClusterTests {
             #expect(try Run(words).errors.contains("it has RDB version 99"))
         }
 
-        /// A file as nobody wishes for: whatever can be taken comes over, and the rest is named. What stands in it does nothing to a terminal.
-        @Test func whatCanBeTakenIsTaken() throws {
+        /// From a file with many problems, every supported key is imported and the rest is reported. Terminal escape sequences in
+        /// the file are neutralized.
+        @Test func supportedKeysAreImportedAndTheRestIsReported() throws {
             func text(_ text: String) -> [UInt8] { [UInt8(text.utf8.count)] + Array(text.utf8) }
             func string(_ name: String, _ value: String) -> [UInt8] { [0] + text(name) + text(value) }
             let records: [[UInt8]] = [
                 [250] + text("redis-ver") + text("8.2.\u{1B}[31m3"), [246] + text("lib") + text("LUA") + [0] + text("code"),
                 [254, 0, 251, 6, 0, 244, 1, 6, 0], string("a", "1"),
-                // A list without elements, one that is damaged, an array, a hash of which one field has a deadline.
+                // An empty list, a damaged list, an array, and a hash with a field TTL.
                 [1] + text("empty") + [0], [10] + text("bad\u{1B}[2J") + text("no list"),
                 [28] + text("array") + [1, 0, 0, 0, 1, 0x61],
                 [22] + text("hash") + [1, 0x81, 0, 0, 3, 0xBB, 0x2C, 0xC3, 0xD8, 0] + text("f") + text("v"),
@@ -134,7 +135,7 @@ extension ClusterTests {
                         "  skipped 1 as unsupported: arrays",
                         "  skipped 1 as unsupported: keys of database 17 (a cluster has 0 to 15)",
                     ])
-                // A part of the file alone, whose one flaw the operator knows of.
+                // A smaller file with one unsupported record, which --skip-unsupported allows.
                 let part = Array("REDIS0014".utf8) + records[1] + string("c", "3") + [255] + [UInt8](repeating: 0, count: 8)
                 try Data(part).write(to: URL(filePath: file))
                 #expect(try Run(words).ending == .exited(1))
@@ -153,7 +154,7 @@ extension ClusterTests {
 
         private static func numbers(_ range: Range<Int>) -> [String] { range.map { "\($0)" } }
 
-        /// All types in all forms, in two databases, with deadlines.
+        /// All types in all encodings, in two databases, some with TTLs.
         private static let commands: [[String]] = [
             ["SET", "integer", "-123"], ["SET", "text", "hello"], ["SET", "long", String(repeating: "abc", count: 5000)],
             ["SET", "expires", "x", "PXAT", "4102444800123"], ["SETRANGE", "zeros", "100000", "end"],
@@ -167,10 +168,10 @@ extension ClusterTests {
             ["SELECT", "3"], ["SET", "elsewhere", "y"], ["PEXPIREAT", "elsewhere", "4102444800456"], ["SELECT", "0"],
         ]
 
-        /// Keys that the commands make.
+        /// The number of keys that the commands create.
         private static let keys = 17
 
-        /// Whether both hold the same, by reading everything.
+        /// Reads every key from both servers and expects equal data.
         private static func expectEqual(_ first: Client, _ second: Client) throws {
             for database in ["0", "3"] {
                 #expect(try first.call("SELECT", database) == second.call("SELECT", database))
@@ -196,7 +197,7 @@ extension ClusterTests {
             _ = try second.call("SELECT", "0")
         }
 
-        /// What must be equal of a reply: scores as numbers, pairs of a hash in any order.
+        /// Normalizes a reply for comparison: scores as numbers, and hash pairs sorted.
         private static func comparable(_ reply: Reply, _ type: String?) -> [String] {
             let words = reply.elements?.compactMap(\.text) ?? [reply.text ?? "\(reply)"]
             switch type {
@@ -209,7 +210,7 @@ extension ClusterTests {
     }
 }
 
-/// A redis-server of its own.
+/// A redis-server process for one test.
 final class RedisProcess {
     let port: UInt16
     private let ports: Ports
@@ -217,9 +218,9 @@ final class RedisProcess {
     private let process: ChildProcess
     private var file: String { "\(directory.path)/dump.rdb" }
 
-    /// Starts it.
+    /// Starts the server.
     ///
-    /// - Parameter prepare: gets the path of the file that the server loads at its start.
+    /// - Parameter prepare: receives the path of the RDB file that the server loads at start-up.
     init(prepare: (String) throws -> Void = { _ in }) throws {
         directory = try TemporaryDirectory()
         ports = try Ports(1)
@@ -242,7 +243,7 @@ final class RedisProcess {
 
     func client() throws -> Client { try Client(port: port) }
 
-    /// Writes the server's file; returns its path.
+    /// Runs SAVE and returns the path of the RDB file.
     func save() throws -> String {
         let reply = try client().call("SAVE")
         if reply.isError { throw TestFailure("SAVE: \(reply)") }

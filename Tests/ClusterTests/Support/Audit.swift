@@ -1,7 +1,7 @@
 import RESP
 import Testing
 
-/// What all nodes hold after a load, compared with what was acknowledged.
+/// Compares the data of all nodes after a load with the acknowledged writes.
 struct Audit {
     /// A node's whole content: each key with its value.
     typealias Content = [String: Value]
@@ -13,17 +13,17 @@ struct Audit {
     }
 
     let content: Content
-    /// What does not hold, in words.
+    /// A description of each violation.
     private(set) var faults: [String] = []
 
-    /// Reads every node that runs, and compares them with each other. (A node answers reads from its own copy.)
+    /// Reads all running nodes and compares them with each other. Each node serves reads from its own replica.
     init(_ cluster: TestCluster) throws {
         var contents: [(id: Int, content: Content, digest: String)] = []
         for node in cluster.nodes where node.isRunning {
             let client = try node.connect(timeout: .seconds(60))
             contents.append((node.id, try Audit.read(client), try client.call("DEBUG", "DIGEST").text ?? ""))
         }
-        guard let first = contents.first else { throw TestFailure("no node runs") }
+        guard let first = contents.first else { throw TestFailure("no node is running") }
         content = first.content
         for other in contents.dropFirst() {
             if other.digest != first.digest {
@@ -42,8 +42,8 @@ struct Audit {
 
     private init(content: Content) { self.content = content }
 
-    /// An audit of a content that a test made up.
-    static func planted(_ content: Content) -> Audit { Audit(content: content) }
+    /// An audit of content that a test supplies.
+    static func synthetic(_ content: Content) -> Audit { Audit(content: content) }
 
     /// All keys of a database, through SCAN.
     static func keys(_ client: Client) throws -> [String] {
@@ -80,8 +80,8 @@ struct Audit {
         return content
     }
 
-    /// Compares the content with what clients know: every acknowledged write is there, once and in its place; a write with an
-    /// unknown outcome is there once or not at all; nothing else is there.
+    /// Compares the content with the clients' journals. Every acknowledged write must be present exactly once and in order. A
+    /// write with an unknown outcome may be present at most once. Nothing else may be present.
     mutating func compare(with journals: [Journal]) {
         var shared = Journal.Count()
         for journal in journals {
@@ -119,7 +119,7 @@ struct Audit {
                     faults.append("\(key) was acknowledged and is missing")
                 }
             case .string(let text) where text == journal.value(number):
-                if number == journal.unique.next { faults.append("\(key) is there and was not written yet") }
+                if number == journal.unique.next { faults.append("\(key) exists but was never written") }
             default: faults.append("\(key) has another value than was written")
             }
         }
@@ -128,7 +128,7 @@ struct Audit {
     private mutating func compare(_ elements: [String], _ sequence: Journal.Sequence, _ key: String) {
         let numbers = elements.map { Int($0) ?? -1 }
         for (earlier, later) in zip(numbers, numbers.dropFirst()) where earlier >= later {
-            faults.append("\(key) has \(later) behind \(earlier)")
+            faults.append("\(key) has \(later) after \(earlier)")
         }
         let present = Set(numbers)
         for number in 0..<sequence.next where !present.contains(number) && !sequence.unknown.contains(number) {
@@ -139,7 +139,7 @@ struct Audit {
         }
     }
 
-    /// Fails the test when anything does not hold.
+    /// Fails the test if there is any violation.
     func expectClean(_ cluster: TestCluster, sourceLocation: SourceLocation = #_sourceLocation) {
         if faults.isEmpty { return }
         Issue.record(

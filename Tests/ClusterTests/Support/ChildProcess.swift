@@ -2,8 +2,7 @@ import Foundation
 import Glibc
 import Synchronization
 
-/// A process that a test started. It does not outlive the test: `deinit` ends it, and the watchdog does when the test run itself
-/// is ended.
+/// A process that a test started. It never outlives the test: `deinit` kills it, or the watchdog does if the test run is killed.
 final class ChildProcess: Sendable {
     /// How a process ended.
     enum Ending: Equatable, CustomStringConvertible {
@@ -21,7 +20,7 @@ final class ChildProcess: Sendable {
     let id: pid_t
     private let ended = Mutex<Ending?>(nil)
 
-    /// Starts `words[0]`, looked for on PATH when it has no slash, with standard output and error appended to files.
+    /// Starts `words[0]`, searching PATH if it has no slash. Standard output and error are appended to files.
     init(_ words: [String], output: String = "/dev/null", errors: String) throws {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -35,7 +34,7 @@ final class ChildProcess: Sendable {
 
     deinit { kill() }
 
-    /// Starts a program with no signal blocked and every signal as it is by default.
+    /// Starts a program with no signals blocked and default signal handlers.
     fileprivate static func spawn(
         _ words: [String], _ actions: inout posix_spawn_file_actions_t, flags: Int16 = 0
     ) throws -> pid_t {
@@ -56,7 +55,7 @@ final class ChildProcess: Sendable {
         return id
     }
 
-    /// How it ended; nil while it runs.
+    /// The exit status, or nil while the process runs.
     var ending: Ending? {
         ended.withLock { ended in
             if ended == nil { ended = reap(WNOHANG) }
@@ -76,14 +75,14 @@ final class ChildProcess: Sendable {
         return status & 0x7F == 0 ? .exited(status >> 8 & 0xFF) : .signalled(status & 0x7F)
     }
 
-    /// Sends a signal, if it has not ended.
+    /// Sends a signal, unless the process has exited.
     func signal(_ number: Int32) {
         ended.withLock { ended in
             if ended == nil { _ = Glibc.kill(id, number) }
         }
     }
 
-    /// SIGKILL, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     func kill() {
         ended.withLock { ended in
             if ended != nil { return }
@@ -92,15 +91,15 @@ final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits for its end.
+    /// Waits for the process to exit.
     func wait(within limit: Duration = .seconds(30)) throws -> Ending {
         try eventually("process \(id) ends", within: limit) { ending != nil }
         return ending ?? .exited(-1)
     }
 }
 
-/// Ends the processes of a test run that was itself ended: a shell that holds their numbers and reads from a socket whose other
-/// end only this process has. When that closes, for whatever reason, it kills them.
+/// Kills the child processes if the test run is killed. It is a shell that reads their pids from a socket whose other end only
+/// this process holds. When the socket closes, for any reason, the shell kills them.
 final class Watchdog: Sendable {
     static let shared = Watchdog()
     private let descriptor: Int32
@@ -130,7 +129,7 @@ final class Watchdog: Sendable {
         posix_spawn_file_actions_adddup2(&actions, ends[1], 0)
         posix_spawn_file_actions_addopen(&actions, 1, "/dev/null", O_WRONLY, 0)
         posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0)
-        // POSIX_SPAWN_SETSID, which the importer does not see: Ctrl-C must not reach it.
+        // 0x80 is POSIX_SPAWN_SETSID, which Swift doesn't import. It keeps Ctrl-C from reaching the watchdog.
         _ = try? ChildProcess.spawn(["/bin/sh", "-c", Watchdog.script], &actions, flags: 0x80)
         close(ends[1])
     }

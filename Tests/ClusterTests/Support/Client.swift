@@ -5,15 +5,15 @@ import RESP
 
 /// Why a client got no reply.
 enum ClientError: Error, Equatable, CustomStringConvertible {
-    /// The connection was not made: nothing was sent.
+    /// Connecting failed, so nothing was sent.
     case notConnected(String)
-    /// The server ended the connection in order.
+    /// The server closed the connection gracefully.
     case closed
     /// The connection broke.
     case broken(String)
     /// No reply in time.
     case timedOut
-    /// What came is not RESP.
+    /// The reply is not valid RESP.
     case malformed(String)
 
     var description: String {
@@ -46,23 +46,23 @@ final class Client {
             setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &bytes, socklen_t(MemoryLayout<Int32>.size))
         }
         if withLoopback(port, { connect(descriptor, $0, $1) }) != 0 {
-            // The object is whole already: its deinit closes the socket. (Closed twice, it would be somebody else's the second time.)
+            // The object is fully initialized, so deinit closes the socket. Closing it here too could close a reused descriptor.
             throw .notConnected(String(cString: strerror(errno)))
         }
     }
 
     deinit { close(descriptor) }
 
-    /// Sends a command and takes its reply.
+    /// Sends a command and returns its reply.
     func call(_ words: String...) throws(ClientError) -> Reply { try call(words) }
 
-    /// Sends a command and takes its reply.
+    /// Sends a command and returns its reply.
     func call(_ words: [String]) throws(ClientError) -> Reply {
         try send([words])
         return try receive()
     }
 
-    /// Sends commands at once and takes their replies.
+    /// Sends commands as a pipeline and returns their replies.
     func pipeline(_ commands: [[String]]) throws(ClientError) -> [Reply] {
         try send(commands)
         var replies: [Reply] = []
@@ -70,7 +70,7 @@ final class Client {
         return replies
     }
 
-    /// Sends commands without taking replies.
+    /// Sends commands without reading replies.
     func send(_ commands: [[String]]) throws(ClientError) {
         let writer = CommandWriter(output)
         for command in commands { writer.command(command) }
@@ -78,10 +78,10 @@ final class Client {
         try send(output.view)
     }
 
-    /// Sends any bytes.
+    /// Sends raw text.
     func send(text: String) throws(ClientError) { try send(bytes: Array(text.utf8)) }
 
-    /// Sends any bytes.
+    /// Sends raw bytes.
     func send(bytes: [UInt8]) throws(ClientError) {
         let copy = ByteBuffer(capacity: max(16, bytes.count))
         copy.append(bytes)
@@ -104,7 +104,7 @@ final class Client {
         }
     }
 
-    /// Takes the next reply.
+    /// Reads the next reply.
     func receive() throws(ClientError) -> Reply {
         let deadline = ContinuousClock.now + timeout
         while true {
@@ -138,7 +138,7 @@ final class Client {
         _ = poll(&request, 1, Int32(min(rest + 1, 60_000)))
     }
 
-    /// Waits until the server has ended the connection, and throws away what comes before; how it ended.
+    /// Discards input until the server closes the connection. Returns how the connection ended.
     func waitForEnd() throws -> ClientError {
         let deadline = ContinuousClock.now + timeout
         while true {
@@ -150,10 +150,10 @@ final class Client {
         }
     }
 
-    /// Says that nothing more will be sent.
+    /// Half-closes the connection.
     func endSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-    /// Whether bytes or an end can be taken without waiting.
+    /// Whether data or end of file can be read without blocking.
     var isReadable: Bool {
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         return !input.isEmpty || poll(&request, 1, 0) == 1
@@ -161,11 +161,11 @@ final class Client {
 }
 
 extension Reply {
-    /// The number of an integer reply.
+    /// The value of an integer reply.
     var integer: Int? { if case .integer(let value) = self { Int(value) } else { nil } }
     static let ok = Reply.simple(Array("OK".utf8))
-    /// A bulk string from a text.
+    /// A bulk string reply.
     static func text(_ text: String) -> Reply { .bulk(Array(text.utf8)) }
-    /// An error from its text.
+    /// An error reply.
     static func failure(_ text: String) -> Reply { .error(Array(text.utf8)) }
 }

@@ -3,7 +3,7 @@ import Glibc
 import RESP
 import Synchronization
 
-/// Clients that move coins between random accounts, as fast as they are answered, and remember what they were told.
+/// Clients that move coins between random accounts as fast as possible, and record the replies.
 final class CoinClients: Sendable {
     static let accounts = 100
     static let coinsPerAccount = 3
@@ -13,22 +13,22 @@ final class CoinClients: Sendable {
     private let acknowledged = Atomic<Int>(0)
     private let notes = Mutex(Notes())
 
-    /// What all clients know.
+    /// The combined observations of all clients.
     private struct Notes {
         var ledger = CoinLedger()
         var violations: [String] = []
     }
 
-    /// Moves acknowledged so far, of all clients.
+    /// The number of moves acknowledged so far, over all clients.
     var acknowledgedCount: Int { acknowledged.load(ordering: .relaxed) }
 
     static func key(_ account: Int) -> String { "acct:\(account)" }
 
     private init(_ cluster: TestCluster) { self.cluster = cluster }
 
-    /// Hands out the coins, runs `body` while `clients` clients on each node move them, and waits for the clients' end.
+    /// Creates the coins, runs `body` while `clients` clients on each node move them, and waits for the clients to finish.
     ///
-    /// - Returns: what the clients know, and what was done to them that no node may do.
+    /// - Returns: the clients' ledger, and the violations that they observed.
     static func run(
         on cluster: TestCluster, clients: Int = 2, _ body: (CoinClients) throws -> Void
     ) throws -> (ledger: CoinLedger, violations: [String]) {
@@ -102,9 +102,9 @@ final class CoinClients: Sendable {
                 }
             } catch {
                 if let pending { ledger.unknown.append(pending) }
-                // As in `Load`: only a node that the test ends may break a connection, and none may be silent.
+                // As in `Load`: only a node that the test stops may break a connection, and no request may time out.
                 if error == .timedOut || (phase % 2 == 1 && node.phase == phase) {
-                    violations.append("LMOVE on node \(node.id), which lives: \(error)")
+                    violations.append("LMOVE on live node \(node.id): \(error)")
                 }
                 _ = poll(nil, 0, 2)
             }

@@ -1,9 +1,9 @@
 import Testing
 
-/// Coins that clients move between accounts, and what each client knows of its moves; judges pictures of all accounts.
+/// Records the moves of coins between accounts, and checks a state of all accounts against them.
 ///
-/// Every coin has a name of its own. A move takes whatever coin lies at the end of an account, so only the reply says which one it was:
-/// an acknowledged move names its coin, one of unknown outcome may have moved any coin from its account, at any time after it was sent.
+/// Every coin has a unique name. A move takes the coin at one end of an account, so only the reply identifies it. A move of
+/// unknown outcome may have moved any coin from its account, at any time after it was sent.
 struct CoinLedger {
     typealias Moment = ContinuousClock.Instant
 
@@ -21,29 +21,29 @@ struct CoinLedger {
         var issued: Moment
     }
 
-    /// Where each coin began.
+    /// The initial account of each coin.
     var origins: [String: Int] = [:]
     var unknown: [UnknownMove] = []
-    /// Of each coin, in any order.
+    /// The moves of each coin, in any order.
     private var moves: [String: [Move]] = [:]
 
-    /// Moves that were acknowledged.
+    /// The number of acknowledged moves.
     var moveCount: Int { moves.values.reduce(0) { $0 + $1.count } }
 
     mutating func add(_ move: Move) { moves[move.coin, default: []].append(move) }
 
-    /// Takes over what another client knows.
+    /// Merges another client's ledger.
     mutating func add(_ other: CoinLedger) {
         moves.merge(other.moves) { $0 + $1 }
         unknown += other.unknown
     }
 
-    /// What is wrong with a picture of all accounts that claims to be of one moment between `begin` and `end`.
+    /// Checks that a state of all accounts matches one moment between `begin` and `end`. Returns the violations.
     ///
     /// - Parameters:
-    ///   - accounts: of each account its coins.
-    ///   - begin: when the picture was asked for: what was acknowledged before has to be in it. Nil where it may be older.
-    ///   - end: when the picture was there: nothing that began later can be in it.
+    ///   - accounts: the coins of each account.
+    ///   - begin: when the state was requested. It must include moves acknowledged earlier. Nil if it may be stale.
+    ///   - end: when the state was received. It can't include moves that began later.
     func faults(in accounts: [Int: [String]], begin: Moment?, end: Moment) -> [String] {
         let faults = countFaults(in: accounts)
         if !faults.isEmpty { return faults }
@@ -52,7 +52,7 @@ struct CoinLedger {
         return misplaced(places, begin: begin, end: end)
     }
 
-    /// What is wrong with a picture of all accounts, wherever the coins lie: each has to be there once.
+    /// Checks that each coin exists exactly once, in any account. Returns the violations.
     func countFaults(in accounts: [Int: [String]]) -> [String] {
         var faults: [String] = []
         var places: [String: Int] = [:]
@@ -68,18 +68,18 @@ struct CoinLedger {
         return faults
     }
 
-    /// Looks for one moment at which every coin was where the picture has it.
+    /// Searches for a single moment at which every coin was in its given account.
     private func misplaced(_ places: [String: Int], begin: Moment?, end: Moment) -> [String] {
         var faults: [String] = []
         var edges: [(at: Moment, coin: String, change: Int)] = []
-        // How many of the times at which a coin was at its place hold now; those with none.
+        // For each coin, how many of its intervals cover the current moment; and the coins with none.
         var covers: [String: Int] = [:]
         var uncovered: Set<String> = []
         let start = begin ?? moves.values.lazy.joined().map(\.issued).min() ?? end
         for (coin, place) in places {
             let stays = stays(of: coin, at: place).filter { $0.from <= end && $0.through >= start }
             if stays.isEmpty && !unknown.contains(where: { $0.to == place && $0.issued <= end }) {
-                faults.append("\(coin) was not in account \(place) between the begin and the end")
+                faults.append("\(coin) was not in account \(place) at any time in the interval")
             }
             var count = 0
             for stay in stays {
@@ -91,7 +91,7 @@ struct CoinLedger {
         }
         if !faults.isEmpty { return faults.sorted() }
         if areExplained(uncovered, places, before: end) { return [] }
-        // At equal times a stay begins before another ends.
+        // At equal times, interval starts sort before interval ends.
         edges.sort { ($0.at, -$0.change) < ($1.at, -$1.change) }
         for edge in edges {
             let count = covers[edge.coin, default: 0] + edge.change
@@ -102,8 +102,8 @@ struct CoinLedger {
         return ["each coin was at its place at some time, but never all at one moment"]
     }
 
-    /// The times at which a coin may have been at a place by what is known: from when a move to it was sent until a later move of the coin was
-    /// acknowledged.
+    /// The intervals in which a coin may have been in an account. Each lasts from when a move there was sent until a later move
+    /// of the coin was acknowledged.
     private func stays(of coin: String, at place: Int) -> [(from: Moment, through: Moment)] {
         let all = moves[coin] ?? []
         var stays: [(from: Moment, through: Moment)] = []
@@ -117,7 +117,7 @@ struct CoinLedger {
         return stays
     }
 
-    /// Whether moves of unknown outcome can have put these coins where they are, each at most one.
+    /// Whether moves of unknown outcome can explain where these coins are, with each move used at most once.
     private func areExplained(_ coins: Set<String>, _ places: [String: Int], before end: Moment) -> Bool {
         if coins.count > unknown.count { return false }
         var left: [Int: Int] = [:]

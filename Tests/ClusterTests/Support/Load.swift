@@ -3,23 +3,23 @@ import Glibc
 import RESP
 import Synchronization
 
-/// Clients that write as fast as they are answered, and remember what was acknowledged.
+/// Clients that write as fast as possible and record which writes were acknowledged.
 ///
-/// Each runs on a thread and stays with one node. When the test ends that node, the one command that was under way has an unknown
-/// outcome: it may have happened or not. On a node that lives there is no excuse: a broken connection, an error reply or a reply
-/// that contradicts what was acknowledged before is a violation, and so is a reply that never comes.
+/// Each client has its own thread and stays with one node. When the test stops that node, the one command in flight has an
+/// unknown outcome. On a live node, each of these is a violation: a broken connection, an error reply, a reply that contradicts
+/// an acknowledged write, and a timeout.
 final class Load: Sendable {
     let cluster: TestCluster
     private let stopping = Flag()
     private let journals = Mutex<[Journal]>([])
     private let acknowledged = Atomic<Int>(0)
 
-    /// Writes acknowledged so far, of all clients.
+    /// The number of writes acknowledged so far, over all clients.
     var acknowledgedCount: Int { acknowledged.load(ordering: .relaxed) }
 
     private init(_ cluster: TestCluster) { self.cluster = cluster }
 
-    /// Runs `body` while clients write, `clients` on each node, and waits until each of them has begun; their journals.
+    /// Starts `clients` clients on each node, waits for their first writes, and runs `body`. Returns their journals.
     static func run(
         on cluster: TestCluster, clients: Int = 2, nodes: [TestNode]? = nil, _ body: (Load) throws -> Void
     ) throws -> [Journal] {
@@ -54,8 +54,8 @@ final class Load: Sendable {
             var phase = node.phase
             do throws(ClientError) {
                 let client = try node.connect()
-                // While a killed process is taken apart its port still accepts connections, which then break. A client that knew
-                // its node to be alive loses one command to a kill, and no more.
+                // The port of a killed process briefly still accepts connections, which then break. This PING ensures that a
+                // client loses at most one write to each kill.
                 _ = try client.call("PING")
                 while !stopping.isRaised {
                     phase = node.phase
@@ -65,9 +65,9 @@ final class Load: Sendable {
                     acknowledged.add(1, ordering: .relaxed)
                 }
             } catch {
-                // A node that dies ends its connections, and one that comes up answers: silence has no excuse.
+                // A crashed node closes its connections and a starting node answers, so a timeout is always a violation.
                 journal.failed(error, isExcused: error != .timedOut && (phase % 2 == 0 || node.phase != phase))
-                // A node that is down refuses at once.
+                // A node that is down refuses connections at once, so pause before retrying.
                 _ = poll(nil, 0, 2)
             }
         }
@@ -75,9 +75,9 @@ final class Load: Sendable {
     }
 }
 
-/// What one client knows: what was acknowledged to it, and what has an unknown outcome.
+/// One client's record of its acknowledged writes and those with an unknown outcome.
 struct Journal: Sendable {
-    /// The keys of this client start with it.
+    /// The client's name, which is part of its keys.
     let name: String
     let node: Int
     var violations: [String] = []
@@ -97,7 +97,7 @@ struct Journal: Sendable {
     /// Value of the unique key `number`.
     func value(_ number: Int) -> String { "\(name)-\(number)-" + String(repeating: "x", count: 40) }
 
-    /// Increments.
+    /// The increments of a counter.
     struct Count: Sendable {
         var acknowledged = 0
         var unknown = 0
@@ -121,7 +121,7 @@ struct Journal: Sendable {
         self.node = node
     }
 
-    /// Sends the next command, takes its reply and notes what it means.
+    /// Sends the next command, then checks and records its reply.
     mutating func step(_ client: Client) throws(ClientError) {
         guard let command = Command(rawValue: turn % Command.allCases.count) else { return }
         turn += 1
@@ -178,7 +178,7 @@ struct Journal: Sendable {
 
     /// The connection ended before the reply.
     mutating func failed(_ error: ClientError, isExcused: Bool) {
-        if !isExcused { violations.append("\(name): \(commandName) on a node that lives: \(error)") }
+        if !isExcused { violations.append("\(name): \(commandName) on a live node: \(error)") }
         switch pending {
         case .count: counter.unknown += 1
         case .countShared: shared.unknown += 1
@@ -196,12 +196,12 @@ struct Journal: Sendable {
         pending = nil
     }
 
-    /// Commands whose outcome is not known.
+    /// The number of commands with an unknown outcome.
     var unknownCount: Int {
         counter.unknown + shared.unknown + list.unknown.count + text.unknown.count + unique.unknown.count
     }
 
-    /// Writes that were acknowledged.
+    /// The number of acknowledged writes.
     var acknowledgedCount: Int {
         counter.acknowledged + shared.acknowledged + list.range.lowerBound + text.range.lowerBound + unique.range.lowerBound
     }

@@ -6,9 +6,9 @@ import Synchronization
 final class Ports: Sendable {
     private let ports: [ReservedPort]
     var numbers: [UInt16] { ports.map(\.number) }
-    /// Below those that the kernel gives to outgoing connections.
+    /// This range is below the kernel's ephemeral ports.
     private static let range: ClosedRange<UInt16> = 7600...7699
-    /// Where to look first. Going round keeps a port at rest for as long as possible.
+    /// The next port to try. Round-robin order delays the reuse of a port for as long as possible.
     private static let next = Atomic<Int>(Int(getpid()) * 7)
 
     init(_ count: Int) throws {
@@ -18,17 +18,17 @@ final class Ports: Sendable {
             if let port = ReservedPort(Ports.range.lowerBound + UInt16(start % Ports.range.count)) { ports.append(port) }
         }
         self.ports = ports
-        if ports.count < count { throw TestFailure("no \(count) ports of \(Ports.range) are free") }
+        if ports.count < count { throw TestFailure("fewer than \(count) ports of \(Ports.range) are free") }
     }
 
-    /// Ports one behind the other.
+    /// Reserves consecutive ports.
     static func inARow(_ count: Int) throws -> Ports {
-        // Tries lie side by side, because each begins where the one before ended.
+        // Each attempt starts where the previous one ended.
         for _ in 0..<20 {
             let found = try Ports(count)
             if found.numbers.last == found.numbers[0] + UInt16(count) - 1 { return found }
         }
-        throw TestFailure("no \(count) ports in a row are free")
+        throw TestFailure("no \(count) consecutive ports are free")
     }
 
     /// A socket that listens on a port of the loopback interface. The caller closes it.

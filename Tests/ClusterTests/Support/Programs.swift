@@ -1,9 +1,9 @@
 import Foundation
 import Glibc
 
-/// Where the programs are.
+/// Locates the binaries and external tools.
 enum Programs {
-    /// The directory of the test bundle: the build's products lie beside it.
+    /// The directory of the test bundle, which also contains the built binaries.
     static let directory: String = {
         var buffer = [CChar](repeating: 0, count: 4096)
         let count = readlink("/proc/self/exe", &buffer, buffer.count - 1)
@@ -34,19 +34,19 @@ enum Programs {
     /// Whether python3 has the package redis.
     static let hasRedisPy = has("python3") && succeeds(["python3", "-c", "import redis"])
 
-    /// Whether a file system can be mounted where only a test's own processes see it.
+    /// Whether a test can mount a file system in a private mount namespace.
     static let canMount =
         has("unshare") && has("nsenter")
         && succeeds(["unshare", "-m", "sh", "-c", "mount -t tmpfs -o size=1m none /tmp && touch /tmp/probe"])
 
-    /// Whether a program ends with code 0.
+    /// Whether a program exits with code 0.
     static func succeeds(_ words: [String]) -> Bool {
         guard let result = try? Run(words) else { return false }
         return result.ending == .exited(0)
     }
 }
 
-/// A program that was run to its end.
+/// Runs a program to completion and keeps its output.
 struct Run: CustomStringConvertible {
     let words: [String]
     let ending: ChildProcess.Ending

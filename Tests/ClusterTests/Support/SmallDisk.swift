@@ -1,13 +1,13 @@
 import Foundation
 
-/// A file system of a few megabytes that only the processes of one test see: a tmpfs in a mount namespace, which lasts as long as
-/// the process that holds the namespace.
+/// A small tmpfs in a mount namespace that only one test's processes see. It lasts as long as the process that holds the
+/// namespace.
 final class SmallDisk: Sendable {
     let path: String
     private let holder: ChildProcess
     private let place: TemporaryDirectory
 
-    /// What stands before a command that is to see it.
+    /// The command prefix that runs a program inside the namespace.
     var wrapper: [String] { ["nsenter", "--target", "\(holder.id)", "--mount"] }
 
     init(megabytes: Int) throws {
@@ -26,20 +26,20 @@ final class SmallDisk: Sendable {
 
     deinit { holder.kill() }
 
-    /// Runs a shell command that sees it.
+    /// Runs a shell command inside the namespace.
     func run(_ command: String) throws {
         let result = try Run(wrapper + ["sh", "-c", command])
         if result.ending != .exited(0) { throw TestFailure("\(result)") }
     }
 
-    /// Takes space away.
+    /// Uses up space with a filler file.
     func occupy(megabytes: Int) throws { try run("head -c \(megabytes << 20) /dev/zero > '\(path)/filler'") }
-    /// Takes all that is left.
+    /// Uses up all remaining space.
     func fill() throws { try run("cat /dev/zero > '\(path)/filler-rest' 2>/dev/null || true") }
-    /// Gives it back.
+    /// Removes the filler files.
     func free() throws { try run("rm -f '\(path)'/filler*") }
 
-    /// Takes space away in one step. A node that sees it dwindle writes a state file, and would race with a filler for the rest.
+    /// Reduces free space atomically. A node that sees space dwindle writes a state file, which would race with a filler file.
     func shrink(leavingMegabytes left: Int) throws {
         try run("mount -o remount,size=$(($(df -k --output=used '\(path)' | tail -1) + \(left << 10)))k '\(path)'")
     }

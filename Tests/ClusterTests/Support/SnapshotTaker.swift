@@ -7,16 +7,16 @@ import RESP
 import Storage
 import Synchronization
 
-/// Takes a strict snapshot of the whole cluster every second, from one node after the other, and keeps what came of each.
+/// Takes a strict snapshot every second, initiated by each node in turn, and keeps the results.
 final class SnapshotTaker: Sendable {
     /// One snapshot.
     struct Taken: Sendable {
         var initiator: Int
-        /// Before it was asked for.
+        /// A time just before the request.
         var begin: ContinuousClock.Instant
-        /// After it was over.
+        /// A time just after the snapshot finished.
         var end: ContinuousClock.Instant
-        /// "complete", "partial", "aborted"; "lost" where the node that began it has ended since.
+        /// "complete", "partial" or "aborted"; "lost" if the initiator was killed before it reported an outcome.
         var outcome = "lost"
         var isStrict = false
         /// The files, once they are all fetched.
@@ -32,10 +32,10 @@ final class SnapshotTaker: Sendable {
     private let begun = Atomic<Int>(0)
 
     var taken: [Taken] { results.withLock { $0 } }
-    /// Snapshots that nodes were asked for so far.
+    /// The number of snapshots requested so far.
     var begunCount: Int { begun.load(ordering: .acquiring) }
     var completeStrictCount: Int { taken.count(where: \.isCompleteAndStrict) }
-    /// For messages.
+    /// A summary for failure messages.
     var summary: String { taken.map { "\($0.outcome)\($0.isStrict ? ", strict" : "")" }.joined(separator: "; ") }
 
     private init(_ cluster: TestCluster) { self.cluster = cluster }
@@ -61,7 +61,7 @@ final class SnapshotTaker: Sendable {
             if !node.isRunning { continue }
             let now = ContinuousClock.now
             var one = Taken(initiator: node.id, begin: now, end: now)
-            // A node that is ended in the middle leaves the snapshot as far as it is known.
+            // If the node is killed during the snapshot, keep what is known so far.
             try? take(&one, node)
             results.withLock { $0.append(one) }
             next = max(next + .seconds(1), ContinuousClock.now)
@@ -77,10 +77,10 @@ final class SnapshotTaker: Sendable {
         guard let id = try client.receive().text else { throw TestFailure("KV.SNAPSHOT TAKE does not answer with an id") }
         var status: [String: Reply] = [:]
         var state = "open"
-        try eventually("snapshot \(id) is over") {
+        try eventually("snapshot \(id) has finished") {
             status = SnapshotTaker.map(try client.call("KV.SNAPSHOT", "STATUS", id))
             state = status["state"]?.text ?? state
-            // An aborted one has no manifest.
+            // An aborted snapshot has no manifest.
             return state == "aborted" || (state != "open" && status["manifest-bytes"]?.integer ?? 0 > 0)
         }
         one.end = .now

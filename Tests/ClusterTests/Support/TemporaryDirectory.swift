@@ -1,7 +1,7 @@
 import Foundation
 import Glibc
 
-/// A directory that goes away with its owner, unless CORACLE_KEEP_TEST_DATA is set.
+/// A directory that is removed on deinit, unless CORACLE_KEEP_TEST_DATA is set.
 final class TemporaryDirectory: Sendable {
     let path: String
 

@@ -2,26 +2,26 @@ import Foundation
 import RESP
 import Testing
 
-/// A cluster of real `kvd` processes in a directory of its own.
+/// A cluster of real `kvd` processes in a temporary directory.
 final class TestCluster: Sendable {
     let nodes: [TestNode]
     let directory: TemporaryDirectory
     let clusterID: String
     private let ports: Ports
 
-    /// What a test may change.
+    /// The settings that a test can change.
     struct Options {
         var nodes = 3
-        /// Nodes that are prepared beside those, to be added and started by the test.
+        /// Additional nodes, which the test adds and starts itself.
         var joining = 0
-        /// More of `kvd`'s options, for all nodes.
+        /// Additional `kvd` options for all nodes.
         var arguments: [String] = []
-        /// What stands before `kvd` on the command line of a node, and where its data is, when that is not the cluster's directory.
+        /// By node id: a command prefix for `kvd`, and a data path outside the cluster's directory.
         var wrappers: [Int: [String]] = [:]
         var dataPaths: [Int: String] = [:]
     }
 
-    /// Prepares nodes; starts none.
+    /// Prepares the nodes without starting them.
     init(_ options: Options = Options()) throws {
         directory = try TemporaryDirectory()
         let count = options.nodes + options.joining
@@ -38,7 +38,7 @@ final class TestCluster: Sendable {
                 "--listen", "127.0.0.1:\(ports.numbers[index])",
                 "--peer-listen", "127.0.0.1:\(ports.numbers[count + index])",
                 "--peers", peers.prefix(max(id, options.nodes)).joined(separator: ","),
-                // Small segments: the log goes from one to the next within a test, and a new cluster writes few zeros.
+                // Small segments make the log roll over within a test, and keep preallocation short.
                 "--segment-bytes", "\(4 << 20)",
             ]
             nodes.append(
@@ -52,8 +52,8 @@ final class TestCluster: Sendable {
 
     deinit { end() }
 
-    /// Starts a cluster, waits until it works, runs `body` and ends it, whatever happens. What fails is reported with the end of
-    /// every node's log.
+    /// Starts a cluster, waits until it is ready, runs `body`, and always stops the cluster. A failure is reported with the tail
+    /// of every node's log.
     static func run<Result>(
         _ options: Options = Options(), _ body: (TestCluster) throws -> Result
     ) throws -> Result {
@@ -70,7 +70,7 @@ final class TestCluster: Sendable {
         }
     }
 
-    /// Ends every process.
+    /// Kills every process.
     func end() {
         for node in nodes { node.kill() }
     }
@@ -78,7 +78,7 @@ final class TestCluster: Sendable {
     /// The node with this id.
     subscript(id: Int) -> TestNode { nodes[id - 1] }
 
-    /// The ends of all logs, for messages.
+    /// The tails of all logs, for failure messages.
     var lastWords: String {
         nodes.map { node in
             let state = node.process.map { $0.ending.map { "\($0)" } ?? "runs, pid \($0.id)" } ?? "was never started"
@@ -86,32 +86,31 @@ final class TestCluster: Sendable {
         }.joined(separator: "\n")
     }
 
-    /// No node has said that one of its own checks failed, or ended when the test did not end it.
+    /// Expects that no node has logged a failed check or exited unexpectedly.
     func expectNoCrash() {
         for node in nodes {
             let log = (try? String(contentsOfFile: node.logPath, encoding: .utf8)) ?? ""
             for sign in ["Fatal error", "check failed", "Thread 0 crashed", "*** Signal"] {
                 #expect(!log.contains(sign), "node \(node.id): \(sign)\n\(node.lastWords)")
             }
-            if node.endedByItself, let ending = node.process?.ending {
-                Issue.record("node \(node.id) ended by itself: \(ending)\n\(node.lastWords)")
+            if node.exitedUnexpectedly, let ending = node.process?.ending {
+                Issue.record("node \(node.id) exited unexpectedly: \(ending)\n\(node.lastWords)")
             }
         }
     }
 
     // MARK: waiting
 
-    /// Waits until every node that runs knows the same leader, which runs, and has applied all that was committed when it was
-    /// asked first.
+    /// Waits until all running nodes agree on a running leader, and have applied the commit index that it first reported.
     @discardableResult
     func waitUntilReady(within limit: Duration = .seconds(30)) throws -> TestNode {
         var leader: TestNode?
         var seen: [Int: NodeStatus] = [:]
         var goal: Int?
-        try eventually("all nodes that run agree on a leader and have caught up", within: limit, seen: { "\(seen)" }) {
+        try eventually("all running nodes agree on a leader and have caught up", within: limit, seen: { "\(seen)" }) {
             seen = [:]
-            if let dead = nodes.first(where: \.endedByItself) {
-                throw TestFailure("node \(dead.id) ended by itself: \(dead.process?.ending.map { "\($0)" } ?? "")")
+            if let dead = nodes.first(where: \.exitedUnexpectedly) {
+                throw TestFailure("node \(dead.id) exited unexpectedly: \(dead.process?.ending.map { "\($0)" } ?? "")")
             }
             let running = nodes.filter(\.isRunning)
             for node in running { seen[node.id] = node.status() }
@@ -124,11 +123,11 @@ final class TestCluster: Sendable {
             return seen.values.allSatisfy { $0.appliedIndex >= wanted }
         }
         guard let leader else { throw TestFailure("no leader") }
-        for node in nodes where node.isRunning { node.promise() }
+        for node in nodes where node.isRunning { node.expectServing() }
         return leader
     }
 
-    /// Every node that runs takes a write and reads it back.
+    /// Expects every running node to accept a write and read it back.
     func expectHealthy(_ note: String = "") throws {
         for node in nodes where node.isRunning {
             let client = try node.connect()

@@ -3,7 +3,7 @@ import Glibc
 import RESP
 import Synchronization
 
-/// One `kvd`, which comes and goes.
+/// One `kvd`, which a test can start, stop and restart.
 final class TestNode: Sendable {
     let id: Int
     let clientPort: UInt16
@@ -13,9 +13,9 @@ final class TestNode: Sendable {
     private let words: [String]
     private let current = Mutex<ChildProcess?>(nil)
     private let phases = Atomic<Int>(0)
-    private let isToEnd = Atomic<Bool>(false)
+    private let isExitExpected = Atomic<Bool>(false)
 
-    /// - Parameter words: the command line, `kvd` and what may stand before it.
+    /// - Parameter words: the command line, including any prefix before `kvd`.
     init(id: Int, clientPort: UInt16, peerPort: UInt16, dataPath: String, logPath: String, words: [String]) {
         self.id = id
         self.clientPort = clientPort
@@ -25,40 +25,40 @@ final class TestNode: Sendable {
         self.words = words
     }
 
-    /// The process that runs or ran last.
+    /// The current or most recent process.
     var process: ChildProcess? { current.withLock { $0 } }
-    /// Whether the process runs.
+    /// Whether the process is running.
     var isRunning: Bool { process.map { $0.ending == nil } ?? false }
-    /// Odd while the test promises that this node serves: it was seen to work and nobody has ended it since. What breaks within
-    /// one odd phase was broken by the node.
+    /// Odd while the node is expected to serve: it was seen ready, and the test hasn't stopped it since. A failure within one odd
+    /// phase is the node's fault.
     var phase: Int { phases.load(ordering: .acquiring) }
 
-    /// From now on this node has to serve.
-    func promise() {
+    /// Marks the node as expected to serve.
+    func expectServing() {
         if phase % 2 == 0 { phases.add(1, ordering: .acquiringAndReleasing) }
     }
 
-    /// From now on connections to this node may break.
-    func withdrawPromise() {
+    /// Marks the node's connections as allowed to break.
+    func allowFailures() {
         if phase % 2 == 1 { phases.add(1, ordering: .acquiringAndReleasing) }
     }
 
-    /// Starts the process; does not wait for anything.
+    /// Starts the process without waiting for it.
     func start(_ more: [String] = []) throws {
         try current.withLock { current in
-            if let current, current.ending == nil { throw TestFailure("node \(id) runs already") }
-            isToEnd.store(false, ordering: .releasing)
+            if let current, current.ending == nil { throw TestFailure("node \(id) is already running") }
+            isExitExpected.store(false, ordering: .releasing)
             current = try ChildProcess(words + more, errors: logPath)
         }
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     func kill() {
         expectEnd()
         process?.kill()
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     func terminate(within limit: Duration = .seconds(20)) throws -> ChildProcess.Ending {
         expectEnd()
         process?.signal(SIGTERM)
@@ -66,13 +66,13 @@ final class TestNode: Sendable {
         return try process.wait(within: limit)
     }
 
-    /// Stops the process in the middle of what it does, and waits until the kernel has done so.
+    /// Sends SIGSTOP and waits until the kernel has stopped the process.
     func pause() throws {
         process?.signal(SIGSTOP)
         try eventually("node \(id) is stopped") { state == "T" }
     }
 
-    /// Lets it go on.
+    /// Sends SIGCONT.
     func resume() { process?.signal(SIGCONT) }
 
     /// The state letter of the process in /proc: R, S, D, T, Z; nil when it is gone.
@@ -83,13 +83,13 @@ final class TestNode: Sendable {
         return text[close...].dropFirst(2).first
     }
 
-    /// Whether the process ended although the test did not end it and did not expect it.
-    var endedByItself: Bool { process?.ending != nil && !isToEnd.load(ordering: .acquiring) }
+    /// Whether the process exited unexpectedly.
+    var exitedUnexpectedly: Bool { process?.ending != nil && !isExitExpected.load(ordering: .acquiring) }
 
-    /// Says that this run is going to end: the test ends it, or makes it end.
+    /// Declares that the test is about to stop the process or cause it to exit.
     func expectEnd() {
-        isToEnd.store(true, ordering: .releasing)
-        withdrawPromise()
+        isExitExpected.store(true, ordering: .releasing)
+        allowFailures()
     }
 
     /// A connection to its client port.
@@ -97,13 +97,13 @@ final class TestNode: Sendable {
         try Client(port: clientPort, timeout: timeout, receiveBufferBytes: receiveBufferBytes)
     }
 
-    /// What KV.STATUS says; nil when the node does not answer at once.
+    /// The node's KV.STATUS, or nil if it doesn't answer promptly.
     func status(timeout: Duration = .milliseconds(500)) -> NodeStatus? {
         guard let client = try? connect(timeout: timeout), let reply = try? client.call("KV.STATUS") else { return nil }
         return NodeStatus(reply)
     }
 
-    /// Its own figures, in one line, if it answers: how long turns and disk writes took, and what it waits for.
+    /// The node's `INFO coracle` fields on one line, including turn and disk latencies, for failure messages.
     var figures: String {
         guard let client = try? connect(timeout: .milliseconds(500)), let reply = try? client.call("INFO", "coracle") else {
             return "(no answer)"
@@ -111,7 +111,7 @@ final class TestNode: Sendable {
         return (reply.text ?? "").split(whereSeparator: \.isNewline).joined(separator: " ") + "\n"
     }
 
-    /// The end of what it wrote to standard error, in all its runs.
+    /// The tail of its standard error, across restarts.
     var lastWords: String { TemporaryDirectory.tail(logPath) }
 }
 
@@ -119,7 +119,7 @@ final class TestNode: Sendable {
 struct NodeStatus: Equatable {
     var role: String
     var term: Int
-    /// 0 when it knows none.
+    /// 0 if no leader is known.
     var leader: Int
     var commitIndex: Int
     var appliedIndex: Int

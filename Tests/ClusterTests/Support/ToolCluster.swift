@@ -2,19 +2,19 @@ import Foundation
 import Glibc
 import Testing
 
-/// A cluster that `kvctl` makes in a directory of the test's own.
+/// A cluster that `kvctl` creates in a temporary directory.
 final class ToolCluster {
     let place: TemporaryDirectory
     let data: String
     let clientPort: UInt16
     let peerPort: UInt16
     private let ports: Ports
-    /// What `kvctl` left running, for the watchdog.
+    /// The pids of nodes that `kvctl` left running, for the watchdog.
     private var known: Set<Int> = []
 
     /// - Parameters:
-    ///   - data: where it is; a directory of its own unless given.
-    ///   - nodes: how many it may have.
+    ///   - data: the data directory; a temporary one by default.
+    ///   - nodes: the maximum number of nodes.
     init(data: String? = nil, nodes: Int = 3) throws {
         place = try TemporaryDirectory()
         self.data = data ?? "\(place.path)/data"
@@ -28,7 +28,7 @@ final class ToolCluster {
         for id in known { Watchdog.shared.remove(pid_t(id)) }
     }
 
-    /// Whether a process is one of this cluster still: the number may have been given to another since.
+    /// Whether a pid still belongs to this cluster. It may have been reused.
     private func isOurs(_ id: Int) -> Bool {
         guard let words = FileManager.default.contents(atPath: "/proc/\(id)/cmdline") else { return false }
         return String(decoding: words, as: UTF8.self).contains(data)
@@ -38,7 +38,7 @@ final class ToolCluster {
 
     func run(_ words: [String]) throws -> Run { try Run([Programs.tool, "--data", data] + words) }
 
-    /// Runs a command that has to succeed; what it printed.
+    /// Runs a command that must succeed, and returns its output.
     @discardableResult
     func expect(_ words: String..., sourceLocation: SourceLocation = #_sourceLocation) throws -> String {
         let result = try Run([Programs.tool, "--data", data] + words)
@@ -73,10 +73,10 @@ final class ToolCluster {
 
     func state(_ id: Int) throws -> String { try nodes()[id]?["state"] as? String ?? "" }
 
-    /// Waits until all that run name the same leader; its number.
+    /// Waits until all running nodes report the same leader, and returns its id.
     func leader(besides dead: Int? = nil) throws -> Int {
         var leader = 0
-        try eventually("the nodes that run agree on a leader", seen: { (try? run("status").output) ?? "" }) {
+        try eventually("the running nodes agree on a leader", seen: { (try? run("status").output) ?? "" }) {
             let running = try nodes().values.filter { $0["state"] as? String == "running" }
             let leaders = Set(running.compactMap { $0["leader"] as? Int })
             leader = leaders.first ?? 0

@@ -2,7 +2,7 @@ import Foundation
 import Glibc
 import Synchronization
 
-/// What a test's own machinery fails with. The text says what was waited for and what was seen.
+/// An error of the test harness. The text says what was expected and what was observed.
 struct TestFailure: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
@@ -13,16 +13,16 @@ struct TestFailure: Error, CustomStringConvertible {
     }
 }
 
-/// Asks for `condition` again and again until it holds.
+/// Polls `condition` until it holds.
 ///
-/// - Throws: `TestFailure` when it does not hold within `limit`; the text ends with what `seen` says then.
+/// - Throws: `TestFailure` if it doesn't hold within `limit`. The message ends with the result of `seen`.
 func eventually(
     _ what: String, within limit: Duration = .seconds(30), every pause: Duration = .milliseconds(5),
     seen: () -> String = { "" }, _ condition: () throws -> Bool
 ) throws {
     let deadline = ContinuousClock.now + limit
     while try !condition() {
-        if ContinuousClock.now > deadline { throw TestFailure("not within \(limit): \(what). \(seen())") }
+        if ContinuousClock.now > deadline { throw TestFailure("timed out after \(limit) waiting until \(what). \(seen())") }
         _ = poll(nil, 0, Int32(max(1, pause.milliseconds)))
     }
 }
@@ -32,7 +32,7 @@ extension Duration {
     var milliseconds: Int { Int(components.seconds) * 1000 + Int(components.attoseconds / 1_000_000_000_000_000) }
 }
 
-/// Threads that run until their work is done. Blocking work does not belong on the test runner's few threads.
+/// Dedicated threads for blocking work, which would starve the test runner's small thread pool.
 final class Workers {
     private let group = DispatchGroup()
 
@@ -51,7 +51,7 @@ final class Workers {
     /// Waits for all of them.
     func join(within limit: Duration = .seconds(60)) throws {
         if group.wait(timeout: .now() + .milliseconds(limit.milliseconds)) == .timedOut {
-            throw TestFailure("the test's own threads did not end within \(limit)")
+            throw TestFailure("the test's worker threads did not finish within \(limit)")
         }
     }
 }

@@ -4,8 +4,8 @@ import LongTests
 import Testing
 
 extension ClusterTests {
-    /// `kvctl` where something is in the way: another cluster, a damaged or emptied directory, a majority that is lost.
-    @Suite struct ToolMending {
+    /// `kvctl` under failures: conflicting clusters, damaged or emptied directories, and a lost quorum.
+    @Suite struct ToolFailures {
         private let files = FileManager.default
 
         /// Changes a byte in the middle of a node's log.
@@ -22,7 +22,7 @@ extension ClusterTests {
             try first.expect("set", "invoice", "17")
             let backup = "\(first.place.path)/backup"
             try first.expect("snapshot", "take", backup)
-            // A copy that listens nowhere yet: its ports are the first one's. Its path has a space.
+            // A restored copy that isn't running yet and has the first cluster's ports. Its path contains a space.
             let copy = try ToolCluster(data: "\(first.place.path)/a copy")
             let ports = ["--client-port", "\(first.clientPort)", "--peer-port", "\(first.peerPort)"]
             let restored = try copy.run(["snapshot", "restore"] + ports + [backup])
@@ -37,7 +37,7 @@ extension ClusterTests {
             #expect(
                 try Run([Programs.tool, "--server", "127.0.0.1:\(first.clientPort)", "get", "invoice"]).output.contains("17"))
 
-            // The ports are in use, and others are taken as advised; they stay.
+            // The ports are in use, so choose others as the error advises. The new ports are remembered.
             let taken = try copy.run("cluster", "up", "--detach")
             #expect(
                 taken.ending == .exited(1) && taken.errors.contains("other ports with --client-port and --peer-port"), "\(taken)")
@@ -54,8 +54,9 @@ extension ClusterTests {
             try first.expect("cluster", "down")
         }
 
-        /// A copy of a directory has the process ids of the original's nodes, an option behind a command is text, and a name may be taken meanwhile.
-        @Test func whatWasNotMeantIsLeftAlone() throws {
+        /// A copied directory contains the original nodes' pids, an option after a Redis command could be taken as an argument,
+        /// and an export path may already be a directory.
+        @Test func commandsDoNotActOnUnintendedTargets() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             try cluster.expect("set", "invoice", "17")
@@ -76,12 +77,12 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        /// Files that are open go on taking writes after their directory was removed.
-        @Test func aNodeWhoseDirectoryIsRemovedEnds() throws {
+        /// Otherwise the node would keep writing to its open files after their directory was removed.
+        @Test func aNodeExitsWhenItsDirectoryIsRemoved() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             try files.removeItem(atPath: "\(cluster.data)/node-2")
-            try eventually("node 2 has ended") { try cluster.state(2) == "stopped" }
+            try eventually("node 2 has exited") { try cluster.state(2) == "stopped" }
             #expect(
                 try String(contentsOfFile: "\(cluster.data)/node-2.log", encoding: .utf8).contains(
                     "the data directory was removed"))
@@ -90,12 +91,12 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test(.long) func oneDamagedNodeStopsNobodyAndLostDataIsSaid() throws {
+        @Test(.long) func oneDamagedNodeDoesNotStopTheClusterAndDataLossIsReported() throws {
             let cluster = try ToolCluster()
             try cluster.up()
             for number in 0..<20 { try cluster.expect("set", "key:\(number)", "value") }
             try cluster.expect("cluster", "down")
-            // The first time it mends itself.
+            // The first time, the node repairs itself.
             try damage(2, of: cluster)
             #expect(try cluster.up().ending == .exited(0))
             #expect(files.fileExists(atPath: "\(cluster.data)/node-2/damaged/log-0000000000000001"))
@@ -108,13 +109,13 @@ extension ClusterTests {
             #expect(up.ending == .exited(0) && up.output.contains("leader"), "\(up)")
             #expect(up.errors.contains("node 2 failed to start") && up.errors.contains("move the directory away"), "\(up)")
             #expect(try cluster.expect("dbsize").contains("20") && cluster.state(2) == "stopped")
-            // As advised.
+            // Follow the error's advice.
             try files.moveItem(atPath: "\(cluster.data)/node-2", toPath: "\(cluster.place.path)/away")
             try cluster.expect("cluster", "start", "2")
             _ = try cluster.leader()
             try cluster.expect("cluster", "down")
 
-            // A majority that is lost: what the guide says.
+            // The quorum is lost: follow the guide.
             for node in [1, 2] { try files.removeItem(atPath: "\(cluster.data)/node-\(node)") }
             try cluster.expect("cluster", "start", "3")
             let rescued = "\(cluster.place.path)/rescued"
@@ -126,7 +127,7 @@ extension ClusterTests {
             #expect(try new.expect("dbsize").contains("20"))
             try new.expect("cluster", "down")
 
-            // All of it is lost: no new cluster takes its place unasked.
+            // All data is lost: `cluster up` must not silently create a new cluster.
             for node in 1...3 { try files.removeItem(atPath: "\(new.data)/node-\(node)") }
             let empty = try new.run("cluster", "up", "--detach")
             #expect(empty.ending == .exited(1) && empty.errors.contains("had data, but"), "\(empty)")
@@ -143,19 +144,19 @@ extension ClusterTests {
             try cluster.expect("cluster", "down")
         }
 
-        @Test func whoWaitsOrErrsIsToldWhy() throws {
+        @Test func typosAndWaitsAreExplained() throws {
             let cluster = try ToolCluster()
             let none = try cluster.run("clutser", "up")
             #expect(none.ending == .exited(64) && none.errors.contains("Did you mean 'cluster'?"), "\(none)")
             try cluster.up()
             let unknown = try cluster.run("snapshoot", "take")
             #expect(unknown.ending == .exited(1) && unknown.errors.contains("Did you mean 'snapshot'?"), "\(unknown)")
-            // With a majority gone a command waits for it.
+            // Without a quorum, a command waits until there is one.
             let last = try cluster.leader()
             for node in 1...3 where node != last { try cluster.expect("cluster", "kill", "\(node)") }
             let errors = "\(cluster.place.path)/errors"
             let tool = try ChildProcess([Programs.tool, "--data", cluster.data, "set", "a", "b"], output: errors, errors: errors)
-            try eventually("it says what it waits for", seen: { TemporaryDirectory.tail(errors) }) {
+            try eventually("kvctl explains the wait", seen: { TemporaryDirectory.tail(errors) }) {
                 TemporaryDirectory.tail(errors).contains("a quorum of nodes must be running")
             }
             try cluster.expect("cluster", "start", "\(last % 3 + 1)")
@@ -171,7 +172,7 @@ extension ClusterTests {
             try files.createDirectory(atPath: place, withIntermediateDirectories: false)
             let tool = try ChildProcess(
                 [Programs.tool, "--data", cluster.data, "export", "\(place)/x.rdb"], output: "/dev/null", errors: "/dev/null")
-            try eventually("it has begun") { try !files.contentsOfDirectory(atPath: place).isEmpty }
+            try eventually("the export has started") { try !files.contentsOfDirectory(atPath: place).isEmpty }
             tool.signal(SIGINT)
             #expect(try tool.wait() == .exited(1))
             #expect(try files.contentsOfDirectory(atPath: place) == [])
