@@ -44,7 +44,7 @@ import Client
             for request in 0..<UInt64(50) {
                 let time = pace.time(of: request)
                 #expect(time >= last && pace.due(at: time) > request, "\(rate): request \(request)")
-                // Not an interval earlier.
+                // The request is not due any earlier.
                 #expect(time < start + Pace.interval || pace.due(at: Instant(nanoseconds: time.nanoseconds - 1)) <= request)
                 last = time
             }

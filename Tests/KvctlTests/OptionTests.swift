@@ -126,7 +126,7 @@ import Administration
         process.terminationHandler = { _ in ended.signal() }
         try process.run()
         ended.wait()
-        // The listeners close at once, so nothing succeeds.
+        // The listeners close each connection at once, so every command fails.
         #expect(process.terminationStatus == (command.acceptsServer ? 1 : 64))
         #expect((named.stop() > 0) == command.acceptsServer)
         #expect(local.stop() == 0)
@@ -147,7 +147,7 @@ enum Program {
     }
 }
 
-/// Accepts connections on a port of its own, closes them and counts them.
+/// Accepts connections on a free port, closes them and counts them.
 private final class Listener: Sendable {
     let port: UInt16
     private let descriptor: Int32
@@ -182,7 +182,7 @@ private final class Listener: Sendable {
         }
     }
 
-    /// The number of connections accepted.
+    /// Stops listening and returns the number of accepted connections.
     func stop() -> Int {
         shutdown(descriptor, Int32(SHUT_RDWR))
         ended.wait()

@@ -90,7 +90,7 @@ private final class RedisServer {
     }
 
     func stop() {
-        // A test's thread blocks signals, and its children inherit that: SIGTERM would not reach the server.
+        // A test's thread blocks signals and its children inherit the mask, so SIGTERM would not reach the server.
         kill(process.processIdentifier, SIGKILL)
         ended.wait()
     }
@@ -130,7 +130,7 @@ private final class RedisServer {
             error: String(decoding: complained, as: UTF8.self))
     }
 
-    /// kvctl in the directory of the test bundle that runs.
+    /// The path of kvctl, next to the running test bundle.
     private static var builtProgram: URL? {
         for argument in CommandLine.arguments where argument.contains(".xctest") {
             var url = URL(fileURLWithPath: argument)

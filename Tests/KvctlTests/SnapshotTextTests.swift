@@ -174,7 +174,7 @@ import Transfer
         for word in ["http", "script", "href", "@import"] {
             #expect(!svg.replacing("http://www.w3.org/2000/svg", with: "").contains(word), "\(word)")
         }
-        // Few frames have an arrow each, many have one.
+        // A few frames get one arrow each; many frames share one arrow.
         #expect(
             svg.split(separator: "class=\"frames\"").count == 1 + 2 + 1
                 && svg.split(separator: "class=\"frames many\"").count == 2)

@@ -7,7 +7,7 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// Client connections through the whole loop, on real sockets.
+/// Client connections through the whole event loop, on real sockets.
 @Suite struct ClientTests {
     @Test(arguments: NetworkMode.available)
     func everyConnectionGetsItsBytesBackInOrder(network: NetworkMode) throws {
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(.long, arguments: NetworkMode.available)
-    func outputThatDoesNotFitWaitsAndOthersAreServed(network: NetworkMode) throws {
+    func aFullSocketBuffersOutputWhileOthersAreServed(network: NetworkMode) throws {
         let harness = try Harness(network)
         let slow = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         let other = try TestClient(port: harness.clientPort)
@@ -54,9 +54,9 @@ import Testing
         other.send("hello")
         try harness.turn(until: "the other one is served") { other.text == "hello" }
         try harness.turns(5)
-        // Nothing is tried on a full socket: the one write was the other client's.
+        // No write is attempted on a full socket. The one write was the other client's.
         #expect(harness.statistics.writes == writes + 1)
-        try harness.turn(until: "the slow one has all") {
+        try harness.turn(until: "the slow client has all its output") {
             slow.receive()
             return slow.received.count == large.count
         }
@@ -79,16 +79,16 @@ import Testing
         #expect(client.descriptor >= 0)
     }
 
-    /// The node lets some commands wait until their client has read.
+    /// The node needs this event, because some commands wait until their client has read.
     @Test(arguments: NetworkMode.available)
-    func theNodeIsToldOnceWhenTheOutputThatItAskedAboutHasLeft(network: NetworkMode) throws {
+    func theNodeIsNotifiedOnceWhenAwaitedOutputIsSent(network: NetworkMode) throws {
         let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort, receiveBuffer: 4096)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
         func told() -> Int { harness.handler.events.filter { $0 == "output left 1" }.count }
-        // Nothing is left to be sent: it is told at once.
+        // With no pending output, the node is notified at once.
         harness.wish { $0.awaitOutput.append((ConnectionID(1), through: .max)) }
-        try harness.turn(until: "the node knows") { told() == 1 }
+        try harness.turn(until: "the node is notified") { told() == 1 }
         harness.wish { effects in
             harness.handler.send(1, [UInt8](repeating: 7, count: 8 << 20), &effects)
             effects.awaitOutput.append((ConnectionID(1), through: .max))
@@ -102,17 +102,17 @@ import Testing
         }
         try harness.turns(3)
         #expect(told() == 2 && harness.server.awaited.isEmpty)
-        // Up to a place: what stands behind it may wait for ever.
+        // When the node awaits an offset, output after that offset may stay unsent.
         client.received = []
         harness.wish { effects in
             harness.handler.send(1, [UInt8](repeating: 7, count: 8 << 20), &effects)
             effects.awaitOutput.append((ConnectionID(1), through: 8 << 20 + 1000))
         }
-        try harness.turn(until: "the node knows") { told() == 3 }
+        try harness.turn(until: "the node is notified") { told() == 3 }
         #expect(harness.handler.output(of: ConnectionID(1))?.isEmpty == false && harness.server.awaited.isEmpty)
     }
 
-    /// The time that a closed connection has for its last output begins again whenever its client reads.
+    /// The linger timeout of a closing connection restarts whenever its client reads.
     @Test(arguments: NetworkMode.available)
     func aSlowReaderGetsAllOfItsLastOutput(network: NetworkMode) throws {
         var options = ServerOptions()
@@ -133,12 +133,12 @@ import Testing
     }
 
     @Test(arguments: NetworkMode.available)
-    func repliesLeaveBeforeAnOrderlyCloseAlthoughTheClientStillSends(network: NetworkMode) throws {
+    func repliesAreSentBeforeAGracefulCloseWhileTheClientStillSends(network: NetworkMode) throws {
         let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort)
         client.send("QUIT")
         try harness.turn(until: "it is read") { harness.handler.bytesFromClient[1] == 4 }
-        // Unread input would make a plain close reset the connection and throw the reply away.
+        // With unread input, a plain close would reset the connection and discard the reply.
         client.send(String(repeating: "x", count: 100_000))
         harness.handler.echoes = false
         harness.wish { effects in
@@ -151,11 +151,11 @@ import Testing
         }
         #expect(client.text == "QUITgoodbye")
         #expect(client.error == 0)
-        try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
     }
 
     @Test(arguments: NetworkMode.available)
-    func aHalfClosedClientGetsTheRepliesOfWhatItSent(network: NetworkMode) throws {
+    func aHalfClosedClientGetsItsReplies(network: NetworkMode) throws {
         let harness = try Harness(network)
         let client = try TestClient(port: harness.clientPort)
         client.send("last words")
@@ -165,34 +165,34 @@ import Testing
             return client.hasEnded
         }
         #expect(client.text == "last words")
-        try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
     }
 
-    /// Both have ended their sending side. Only the one that still reads has the output.
+    /// A half-closed and a fully closed client look the same at first. Only the half-closed one receives the output.
     @Test(arguments: [true, false], NetworkMode.available)
-    func outputArrivesOrIsLost(_ stillReads: Bool, network: NetworkMode) throws {
+    func outputIsReportedAsDeliveredOrLost(_ stillReads: Bool, network: NetworkMode) throws {
         let harness = try Harness(network)
         harness.handler.closesHalfClosed = false
         var client: TestClient? = try TestClient(port: harness.clientPort)
         client?.endSending()
         if !stillReads { client = nil }
-        try harness.turn(until: "the node knows") { harness.handler.events.contains("input ended 1") }
+        try harness.turn(until: "the node is notified") { harness.handler.events.contains("input ended 1") }
         harness.wish { effects in
             harness.handler.send(1, [7], &effects)
             effects.awaitArrival.append(ConnectionID(1))
             effects.awaitOutput.append((ConnectionID(1), through: .max))
             effects.closeClients.append((ConnectionID(1), afterOutput: true))
         }
-        try harness.turn(until: "the node knows how it ended") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified of the close") { harness.handler.closes(of: 1) == 1 }
         #expect(harness.handler.events.suffix(2) == [stillReads ? "output left 1" : "output lost 1", "closed 1"])
         #expect(harness.server.unproven.isEmpty && harness.server.arriving.isEmpty)
         client?.receive()
         if let client { #expect(client.text == "\u{7}") }
     }
 
-    /// The client closes the connection after the sockets were read and before it is answered, which is long where the process stands still.
+    /// The client closes its connection between the read phase and the reply. That window is long if the process is paused.
     @Test(.long, arguments: NetworkMode.available)
-    func outputForWhoLeftUnnoticedIsLost(network: NetworkMode) throws {
+    func outputToAClientThatClosedUnnoticedIsReportedLost(network: NetworkMode) throws {
         let harness = try Harness(network)
         var client: TestClient? = try TestClient(port: harness.clientPort)
         try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 && client != nil }
@@ -202,7 +202,7 @@ import Testing
             effects.awaitArrival.append(ConnectionID(1))
             effects.awaitOutput.append((ConnectionID(1), through: .max))
         }
-        try harness.turn(until: "the node knows how it ended") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified of the close") { harness.handler.closes(of: 1) == 1 }
         #expect(harness.handler.events.contains("output lost 1") && !harness.handler.events.contains("output left 1"))
     }
 
@@ -215,13 +215,13 @@ import Testing
             try harness.turn(until: "it is served") { client.text == "x" }
             client.resetOnClose()
         }
-        try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
         try harness.turns(3)
         #expect(harness.handler.closes(of: 1) == 1)
     }
 
     @Test(arguments: NetworkMode.available)
-    func aPausedClientIsReadToItsEndWhenItResumes(network: NetworkMode) throws {
+    func aPausedClientIsReadCompletelyWhenItResumes(network: NetworkMode) throws {
         let harness = try Harness(network)
         harness.handler.echoes = false
         let client = try TestClient(port: harness.clientPort)
@@ -249,11 +249,11 @@ import Testing
             try harness.turns(2)
             client.resetOnClose()
         }
-        try harness.turn(until: "the node knows") { harness.handler.closes(of: 1) == 1 }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
     }
 
     @Test(arguments: NetworkMode.available)
-    func aConnectionHasItsShareOfATurnAndNoMore(network: NetworkMode) throws {
+    func bytesReadPerConnectionAndTurnAreLimited(network: NetworkMode) throws {
         var backend = SocketBackend.Options()
         backend.readBytes = 8192
         backend.turnBytesMax = 32_768
@@ -264,7 +264,7 @@ import Testing
         try harness.turn(until: "both are accepted") { harness.handler.clientOutputs.count == 2 }
         let chunk = [UInt8](repeating: 1, count: 1 << 20)
         var sent = 0
-        try harness.turn(until: "the flood is taken") {
+        try harness.turn(until: "the flood is read") {
             sent += flood.send(chunk[..<min(chunk.count, (8 << 20) - sent)])
             other.send("x")
             return sent == 8 << 20 && harness.handler.bytesFromClient[1] == sent
@@ -275,12 +275,12 @@ import Testing
     }
 
     @Test(arguments: NetworkMode.available)
-    func aClientAboveTheLimitIsToldSoAndAPlaceThatIsFreeIsGiven(network: NetworkMode) throws {
+    func aClientAboveTheLimitGetsAnErrorUntilASlotIsFree(network: NetworkMode) throws {
         var options = ServerOptions()
         options.clientsMax = 3
         let harness = try Harness(network, options: options)
         var clients = try (0..<3).map { _ in try TestClient(port: harness.clientPort) }
-        try harness.turn(until: "three are in") { harness.handler.clientOutputs.count == 3 }
+        try harness.turn(until: "three are connected") { harness.handler.clientOutputs.count == 3 }
         let refused = try TestClient(port: harness.clientPort)
         try harness.turn(until: "the fourth is refused") {
             refused.receive()
@@ -289,18 +289,18 @@ import Testing
         #expect(refused.text == "-ERR max number of clients reached\r\n")
         #expect(harness.statistics.refusedConnections == 1)
         clients.removeLast()
-        try harness.turn(until: "one has left") { harness.handler.clientOutputs.count == 2 }
+        try harness.turn(until: "one has disconnected") { harness.handler.clientOutputs.count == 2 }
         let next = try TestClient(port: harness.clientPort)
         next.send("in")
         try harness.turn(until: "the next is served") { next.text == "in" }
     }
 
-    @Test func withoutDescriptorsAConnectionIsRefusedAndTheLoopRests() async {
+    @Test func withoutDescriptorsConnectionsAreRefusedWithoutSpinning() async {
         await #expect(processExitsWith: .success) {
             let harness = try Harness()
             let first = try TestClient(port: harness.clientPort)
-            try harness.turn(until: "one is in") { harness.handler.clientOutputs.count == 1 }
-            // Connected before the descriptors run out; the handshake is the kernel's.
+            try harness.turn(until: "one is connected") { harness.handler.clientOutputs.count == 1 }
+            // These connect before the descriptors run out. The kernel completes the handshake.
             let waiting = try (0..<3).map { _ in try TestClient(port: harness.clientPort) }
             var taken: [Int32] = []
             while true {
@@ -323,11 +323,11 @@ import Testing
             for descriptor in taken { close(descriptor) }
             let late = try TestClient(port: harness.clientPort)
             late.send("x")
-            try harness.turn(until: "there is room again") { late.text == "x" }
+            try harness.turn(until: "a new client is served") { late.text == "x" }
         }
     }
 
-    @Test func withoutDescriptorsOrReserveTheListenerRestsAndComesBack() async {
+    @Test func withoutAReserveDescriptorTheListenerBacksOffAndRecovers() async {
         await #expect(processExitsWith: .success) {
             var backend = SocketBackend.Options()
             backend.acceptRest = .milliseconds(3_600_000)
@@ -345,10 +345,10 @@ import Testing
             let turns = harness.statistics.turns
             let errors = harness.statistics.acceptErrors
             try harness.turns(3)
-            // It does not ask again at once: the waiting connection makes no further event.
+            // The listener doesn't retry at once, so the pending connection causes no further event.
             guard harness.statistics.acceptErrors == errors, harness.statistics.turns == turns + 3 else { exit(2) }
             for descriptor in taken { close(descriptor) }
-            // The rest is over.
+            // End the backoff.
             for index in harness.server.backend.lower.slots.indices
             where harness.server.backend.lower.slots[index].role == .listener {
                 harness.server.backend.lower.setDeadline(index, SystemClock.instant())
@@ -362,30 +362,30 @@ import Testing
     func manyConnectionsComeAndGo(network: NetworkMode) throws {
         let harness = try Harness(network)
         for _ in 0..<20 {
-            // A round begins when the server has seen the last one leave, however late that is.
-            try harness.turn(until: "all have left") { harness.handler.clientOutputs.isEmpty }
+            // Each round waits until the server has seen all earlier connections close.
+            try harness.turn(until: "all have disconnected") { harness.handler.clientOutputs.isEmpty }
             let clients = try (0..<50).map { _ in try TestClient(port: harness.clientPort) }
             for client in clients { client.send("abc") }
             try harness.turn(until: "all are served") { clients.allSatisfy { $0.text == "abc" } }
         }
-        try harness.turn(until: "all have left") { harness.handler.clientOutputs.isEmpty }
+        try harness.turn(until: "all have disconnected") { harness.handler.clientOutputs.isEmpty }
         #expect(harness.server.clients.isEmpty)
-        // Places are used again.
+        // Slots are reused.
         #expect(harness.server.backend.lower.slots.count < 110)
         #expect(harness.handler.events.filter { $0.hasPrefix("closed") }.count == 1000)
     }
 
     @Test(arguments: NetworkMode.available)
-    func aHandlerThatAlwaysWantsATurnIsSlowedDown(network: NetworkMode) throws {
+    func aHandlerThatAlwaysWantsATurnIsThrottled(network: NetworkMode) throws {
         let harness = try Harness(network)
         harness.handler.wantsTurns = true
         try harness.turns(harness.server.options.emptyTurnsMax + 1)
         let before = SystemClock.instant()
         try harness.turns(5)
-        // Not an upper bound, so no matter how busy the machine is.
+        // This is a lower bound, so it holds on a busy machine too.
         #expect(SystemClock.instant() - before >= .milliseconds(5))
         let client = try TestClient(port: harness.clientPort)
         client.send("x")
-        try harness.turn(until: "clients are served all the same") { client.text == "x" }
+        try harness.turn(until: "clients are still served") { client.text == "x" }
     }
 }

@@ -10,7 +10,7 @@ import Testing
 @Suite struct DataDirectoryTests {
     static let cluster = ClusterID(high: 1, low: 2)
 
-    @Test func directoriesAreMadeOnTheWay() throws {
+    @Test func parentDirectoriesAreCreated() throws {
         let temporary = try TemporaryDirectory()
         let path = "\(temporary.path)/a/b/c"
         let directory = try DataDirectory(path: path)
@@ -18,8 +18,8 @@ import Testing
         #expect(FileManager.default.fileExists(atPath: path))
     }
 
-    /// A power cut takes away a name whose directory was not synced.
-    @Test func everyNameOnTheWayIsMadeDurable() throws {
+    /// A power failure can lose a directory entry whose parent was not synced.
+    @Test func everyParentDirectoryIsSynced() throws {
         let temporary = try TemporaryDirectory()
         let path = temporary.path
         func synced(_ path: String) throws -> [String] {
@@ -29,9 +29,9 @@ import Testing
         }
         #expect(try synced("\(path)/a/b/c").suffix(3) == [path, "\(path)/a", "\(path)/a/b"])
         #expect(try synced("\(path)/a/b/c").first == "/")
-        // The one who made it may have been ended before the syncs.
+        // An empty directory is synced again, because its creator may have crashed before the syncs.
         #expect(try synced("\(path)/a/b/c/").contains("\(path)/a/b"))
-        // What holds something was durable before that came.
+        // A non-empty directory was already durable before its contents were created.
         #expect(try synced("\(path)/a") == [])
         let before = FileManager.default.currentDirectoryPath
         #expect(try Directories.make("\(path)/d/../e") { _ in } == ())
@@ -41,8 +41,8 @@ import Testing
         }
     }
 
-    @Test func aDirectoryThatCanNotBeReadIsNotAnEmptyOne() async {
-        // The system refuses to read this one on, once it is open: as a bad disk does.
+    @Test func anUnreadableDirectoryIsNotTreatedAsEmpty() async {
+        // After the uid changes, reading this open directory fails, as it would on a bad disk.
         await #expect(processExitsWith: .success) {
             if geteuid() != 0 { return }
             let maps = "/proc/\(getppid())/map_files"
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test func recoveryReadsWhatIsOnTheDisk() throws {
+    @Test func syncFlushesEveryFileAndReportsProgress() throws {
         let temporary = try TemporaryDirectory()
         for name in ["log-1", "log-2", "state-1"] { temporary.put(name, Data(count: 1000)) }
         let directory = try DataDirectory(path: temporary.path)
@@ -70,7 +70,7 @@ import Testing
         #expect(directory.steps.directorySyncs.load(ordering: .relaxed) - before == 1)
     }
 
-    @Test func aSecondUserIsToldWhoHasIt() throws {
+    @Test func aLockedDirectoryReportsItsOwnersPid() throws {
         let temporary = try TemporaryDirectory()
         do {
             let first = try DataDirectory(path: temporary.path)
@@ -79,11 +79,11 @@ import Testing
             }
             #expect(first.path == temporary.path)
         }
-        // The lock goes with its owner.
+        // The lock is released with its owner.
         _ = try DataDirectory(path: temporary.path)
     }
 
-    @Test func whatCanNotBeADirectoryIsRefusedWithAReason() throws {
+    @Test func anInvalidPathIsRefusedWithAReason() throws {
         let temporary = try TemporaryDirectory()
         temporary.put("file")
         #expect(throws: PosixError.directory(path: "\(temporary.path)/file/x", operation: "make data directory", code: ENOTDIR)) {
@@ -94,7 +94,7 @@ import Testing
         #expect(error?.description.contains("--data") == true)
     }
 
-    @Test func unfinishedFilesOfAnEarlierRunAreRemoved() throws {
+    @Test func unfinishedFilesAreRemovedAtStartUp() throws {
         let temporary = try TemporaryDirectory()
         let left = "log-1" + FileSteps.unfinishedSuffix
         temporary.put("\(left)", Data(count: 100))
@@ -103,7 +103,7 @@ import Testing
         #expect(try directory.list() == [FileName("log-1")])
     }
 
-    @Test func filesAreReadAsRecoveryNeedsThem() throws {
+    @Test func recoveryCanListSizeAndReadFiles() throws {
         let temporary = try TemporaryDirectory()
         let content = (0..<10_000).map { UInt8(truncatingIfNeeded: $0 / 7) }
         temporary.put("a", Data(content))
@@ -127,7 +127,7 @@ import Testing
         }
     }
 
-    @Test func theIdentityIsDrawnOnceAndKept() throws {
+    @Test func theIdentityIsGeneratedOnceAndKept() throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         let first = try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
@@ -137,7 +137,7 @@ import Testing
         #expect(try directory.readIdentity() == first)
     }
 
-    @Test func anotherOnesDirectoryIsRefused() throws {
+    @Test func aDirectoryOfAnotherClusterOrNodeIsRefused() throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         _ = try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
@@ -151,8 +151,8 @@ import Testing
         #expect(node?.description.contains("belongs to node 3") == true)
     }
 
-    /// A member that is started as one of others counts another majority than its cluster.
-    @Test func theMembersAreThoseOfTheFirstStart() throws {
+    /// A node that starts with a different member list would compute a different quorum than its cluster.
+    @Test func theMemberListMustMatchTheFirstStart() throws {
         let temporary = try TemporaryDirectory()
         func refusal(_ directory: DataDirectory, _ ids: [UInt32]) -> String {
             let members = MemberList(ids.map { NodeID($0) })
@@ -164,7 +164,7 @@ import Testing
             return ""
         }
         do {
-            // Of an earlier release, or new: there is no list yet.
+            // A new directory, or one from an earlier release, has no member list yet.
             let directory = try DataDirectory(path: temporary.path)
             #expect(refusal(directory, [3, 1, 2]) == "")
             #expect(directory.steps.directorySyncs.load(ordering: .relaxed) > 0)
@@ -186,7 +186,7 @@ import Testing
             let cut = Array(bytes[..<place])
             #expect(throws: StorageError.self) { try cut.withView { view throws(StorageError) in try MemberList.decode(view) } }
         }
-        // One that began by itself is told what becomes of what it has.
+        // If the node first started as a single-node cluster, the error explains how to keep its data.
         directory.endRecovery()
         temporary.put("members", Data(MemberList([NodeID(3)]).encode()))
         let text = refusal(directory, [1, 2, 3])
@@ -209,7 +209,7 @@ import Testing
         #expect(throws: PosixError.self) { try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3)) }
         directory.endRecovery()
         try FileManager.default.removeItem(atPath: path)
-        // Empty again, it may be taken; with files in it, not.
+        // Without an identity file, only an empty directory may be used.
         temporary.put("log-1")
         let error = #expect(throws: PosixError.self) {
             try directory.identity(clusterID: DataDirectoryTests.cluster, nodeID: NodeID(3))
@@ -217,7 +217,7 @@ import Testing
         #expect(error?.description.contains("identity file \"identity\"") == true)
     }
 
-    @Test func theProbeMeasuresAndLeavesNothing() throws {
+    @Test func theDiskProbeMeasuresAndLeavesNoFiles() throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         for wantsDirect in [true, false] {

@@ -20,15 +20,15 @@ import Testing
         #expect(descriptorAdvice(for: errorText(code)) != nil && descriptorAdvice(for: errorText(EIO)) == nil)
     }
 
-    /// In a process of its own, because other tests open descriptors too.
-    @Test func lingeringConnectionsMakeRoomAndOpenOnesAreRefusedAtTheCeiling() async {
+    /// Runs in a separate process, because other tests open descriptors too.
+    @Test func atTheCeilingLingeringConnectionsAreClosedBeforeNewOnesAreRefused() async {
         await #expect(processExitsWith: .success) {
             let ceiling: Int32 = 100
             var options = ServerOptions()
             options.drainTime = .milliseconds(3_600_000)
             let harness = try Harness(options: options, backend: .init(descriptorCeiling: ceiling))
             var clients: [TestClient] = []
-            // The clients' ends take descriptors of this process too, so some are held back for the server.
+            // The client sockets also use descriptors of this process, so some are reserved for the server.
             let heldBack = (0..<10).map { _ in dup(2) }
             while dup(2) < ceiling {}
             for descriptor in heldBack { close(descriptor) }

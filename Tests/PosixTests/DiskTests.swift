@@ -17,13 +17,13 @@ private func filled(_ byte: UInt8, blocks: Int = 1) -> DiskBlock {
 }
 
 extension BlockWriter {
-    /// As the disk queue does it: the view of a block does not keep the block.
+    /// Keeps the block alive during the write, as the disk queue does. A view doesn't retain its block.
     fileprivate func write(_ name: String, offset: Int, _ block: DiskBlock) throws {
         try withExtendedLifetime(block) { try write(FileName(name), offset: offset, block.buffer.view) }
     }
 }
 
-/// A disk queue in a directory of its own.
+/// A disk queue in a temporary directory.
 private final class DiskHarness {
     let temporary: TemporaryDirectory
     let directory: DataDirectory
@@ -70,7 +70,7 @@ private final class DiskHarness {
 }
 
 @Suite struct FileStepTests {
-    @Test func aCreatedFileIsZeroAndSyncedOnceAndSoIsItsName() throws {
+    @Test func createZeroFillsAndSyncsTheFileAndItsDirectoryOnce() throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         let before = directory.steps.directorySyncs.load(ordering: .relaxed)
@@ -95,7 +95,7 @@ private final class DiskHarness {
         #expect(throws: DiskFailure.self) { try directory.steps.remove(FileName("b")) }
     }
 
-    @Test func replaceIsWholeAndDurable() throws {
+    @Test func replaceIsAtomicAndDurable() throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         for text in ["first", "", "second and longer"] {
@@ -109,8 +109,8 @@ private final class DiskHarness {
         #expect(temporary.files() == ["lock", "x"])
     }
 
-    /// A name in the directory stands for bytes that are on the disk: first the file is synced, then it is renamed, then the directory is synced.
-    @Test func nothingHasItsNameBeforeItsBytesAreDurable() throws {
+    /// A file gets its final name only when its contents are durable: sync the file, rename it, then sync the directory.
+    @Test func aFileIsRenamedOnlyAfterItIsSynced() throws {
         let temporary = try TemporaryDirectory()
         let directory = open(temporary.path, O_RDONLY | O_DIRECTORY)
         defer { close(directory) }
@@ -137,21 +137,21 @@ private final class DiskHarness {
         }
         try write("state-1")
         expect("state-1", "a file that grew")
-        // One that is written into a file that was discarded: that one has lost its name for good before.
+        // When a discarded file is reused, the removal of its old name is made durable first.
         growing.discard(FileName("state-1"))
         #expect(noted.withLock { $0 } == [.rename(from: FileName("state-1"), to: GrowingFiles.spare)])
         noted.withLock { $0 = [] }
         try write("state-2")
         let taken = FileSteps.Step.rename(from: GrowingFiles.spare, to: FileName("state-2.unfinished"))
-        expect("state-2", "a file in the place of another", before: [taken, .syncDirectory])
+        expect("state-2", "a reused file", before: [taken, .syncDirectory])
     }
 
-    @Test(arguments: [true, false]) func blocksLieWhereTheyWereWritten(isDirect: Bool) throws {
+    @Test(arguments: [true, false]) func blocksAreWrittenAtTheirOffsets(isDirect: Bool) throws {
         let temporary = try TemporaryDirectory()
         let directory = try DataDirectory(path: temporary.path)
         for name in ["a", "b", "c", "d", "e", "f"] { try directory.steps.create(FileName(name), byteCount: 8 * block) }
         let writer = BlockWriter(steps: directory.steps, isDirect: isDirect)
-        // More files than are kept open, several times.
+        // Cycle several times through more files than the writer keeps open.
         for round in 0..<3 as Range<UInt8> {
             for (place, name) in ["a", "b", "c", "d", "e", "f"].enumerated() {
                 let bytes = filled(UInt8(place * 10) + round + 1, blocks: 2)
@@ -189,7 +189,7 @@ private final class DiskHarness {
         }
     }
 
-    @Test func aFullDiskIsSaidInWordsThatHelp() async {
+    @Test func aFullDiskGivesAnActionableError() async {
         await #expect(processExitsWith: .success) {
             _ = try SignalInbox()
             let temporary = try TemporaryDirectory()
@@ -205,7 +205,7 @@ private final class DiskHarness {
                     error.description.contains("free space and start it again")
                 else { exit(4) }
             }
-            // Nothing is left of it, and what fits still works.
+            // The failed file is removed, and writes that fit still work.
             guard temporary.files() == ["lock", "small"] else { exit(5) }
             let writer = BlockWriter(steps: directory.steps, isDirect: true)
             try writer.write("small", offset: 0, filled(1))
@@ -214,8 +214,8 @@ private final class DiskHarness {
 }
 
 @Suite struct MissingFileTests {
-    /// Whoever asked for the bytes decides what their loss costs.
-    @Test func aFileThatCanNotBeOpenedIsRefusedAndTheRestGoesOn() throws {
+    /// A failed read is reported to its requester, which decides how serious it is.
+    @Test func readingAMissingFileFailsOnlyThatOperation() throws {
         let disk = try DiskHarness(mode: .inline)
         try disk.directory.steps.create(FileName("log"), byteCount: block)
         try disk.submit([
@@ -226,12 +226,12 @@ private final class DiskHarness {
         #expect(disk.finished.count == 3)
         #expect(disk.finished.first { $0.number == 1 }?.refusal?.hasSuffix("/gone: No such file or directory") == true)
         #expect(disk.finished.first { $0.number == 2 }?.bytes?.buffer.count == block)
-        #expect(disk.finished.first { $0.number == 3 }?.refusal == nil, "what is gone is removed")
+        #expect(disk.finished.first { $0.number == 3 }?.refusal == nil, "removing a missing file succeeds")
     }
 }
 
 @Suite struct GrowingFileTests {
-    @Test func aFileHasItsNameWhenItIsWhole() throws {
+    @Test func aFileGetsItsNameWhenItIsPublished() throws {
         let disk = try DiskHarness(mode: .inline)
         let name = FileName("state-1")
         try disk.submit([
@@ -244,7 +244,7 @@ private final class DiskHarness {
         try disk.settle()
         #expect(disk.temporary.files() == ["lock", "state-1"])
         #expect(disk.temporary.bytes("state-1") == [1, 2, 2, 2].flatMap { [UInt8](repeating: $0, count: block) })
-        // The next one of that name takes its place, at once.
+        // A new file of the same name replaces it atomically.
         try disk.submit([.extend(name: name, offset: 0, block: filled(7)), .publish(name: name)])
         try disk.settle()
         #expect(disk.temporary.bytes("state-1") == [UInt8](repeating: 7, count: block))
@@ -256,7 +256,7 @@ private final class DiskHarness {
         #expect(disk.finished.allSatisfy { $0.refusal == nil } && disk.numbers.count == 8)
     }
 
-    @Test func aLargeFileThatIsDiscardedBecomesTheNextOne() throws {
+    @Test func aLargeDiscardedFileIsReusedForTheNextOne() throws {
         let disk = try DiskHarness(mode: .inline)
         func write(_ name: String, _ value: UInt8, pieces: Int) throws {
             let name = FileName(name)
@@ -268,13 +268,13 @@ private final class DiskHarness {
         try write("state-2", 2, pieces: 1)
         try disk.submit([.discard(name: FileName("state-1")), .discard(name: FileName("state-2"))])
         try disk.settle()
-        // The large one is kept, the small one is gone.
+        // The large file is kept as a spare, and the small one is removed.
         #expect(disk.temporary.files() == ["lock", "spare.unfinished"])
-        // A shorter one is as long as it was written, and nothing of the old one is in it.
+        // A shorter file is truncated to its written length and has no old contents.
         try write("state-3", 3, pieces: 3)
         #expect(disk.temporary.files() == ["lock", "state-3"])
         #expect(disk.temporary.bytes("state-3") == [UInt8](repeating: 3, count: 3 << 18))
-        // One that is not finished is not taken for a whole one; a longer one grows.
+        // An unfinished file keeps its temporary name, and a longer file extends the spare.
         try write("state-4", 4, pieces: 5)
         try disk.submit([.discard(name: FileName("state-4"))])
         try disk.submit([.extend(name: FileName("state-5"), offset: 0, block: filled(5))])
@@ -287,8 +287,8 @@ private final class DiskHarness {
         #expect(disk.finished.allSatisfy { $0.refusal == nil })
     }
 
-    /// A segment of the log that has no room gets that of the file which is spared for the next state file.
-    @Test func theSpareFileMakesRoomForTheLog() async {
+    /// If a log segment doesn't fit, the spare file for the next state file is removed to free space.
+    @Test func theSpareFileIsRemovedToFreeSpaceForTheLog() async {
         guard getuid() == 0 else {
             print("SKIPPED: mounting a small file system needs root")
             return
@@ -305,14 +305,14 @@ private final class DiskHarness {
             try disk.submit([.publish(name: name), .discard(name: name)])
             try disk.settle()
             guard disk.temporary.files() == ["lock", "spare.unfinished"] else { exit(2) }
-            // What fits beside it leaves it alone.
+            // A segment that fits leaves the spare file alone.
             try disk.submit([.create(name: FileName("log-1"), byteCount: 1 << 20)])
             try disk.settle()
             guard disk.temporary.files() == ["lock", "log-1", "spare.unfinished"] else { exit(3) }
             try disk.submit([.create(name: FileName("log-2"), byteCount: 2 << 20)])
             try disk.settle()
             guard disk.temporary.files() == ["lock", "log-1", "log-2"] else { exit(4) }
-            // With nothing left to give up it is refused, and the rest goes on.
+            // With no spare file left, the segment is refused and the other files are kept.
             try disk.submit([.create(name: FileName("log-3"), byteCount: 2 << 20)])
             try disk.settle()
             guard disk.finished.last?.refusal?.contains("No space left on device") == true else { exit(5) }
@@ -320,7 +320,7 @@ private final class DiskHarness {
         }
     }
 
-    @Test func whatIsRefusedIsSaidAndLeavesNothing() async {
+    @Test func aRefusedWriteIsReportedAndLeavesNoFile() async {
         await #expect(processExitsWith: .success) {
             _ = try SignalInbox()
             let disk = try DiskHarness(mode: .inline)
@@ -375,7 +375,7 @@ private final class DiskHarness {
         let blocks = DiskQueue.inlineBytesMax / block + 1
         try disk.submit([.create(name: FileName("a"), byteCount: (blocks + 1) * block)])
         try disk.settle()
-        // The short one behind it waits its turn.
+        // The short write after it must wait.
         try disk.submit([
             .write(name: FileName("a"), offset: 0, block: filled(1, blocks: blocks)),
             .write(name: FileName("a"), offset: blocks * block, block: filled(2)),
@@ -386,7 +386,7 @@ private final class DiskHarness {
         #expect(disk.temporary.bytes("a").last == 2)
     }
 
-    @Test func moreThanTheThreadTakesAtOnceStaysInOrder() throws {
+    @Test func moreOperationsThanOneThreadBatchStayInOrder() throws {
         let disk = try DiskHarness(mode: .thread)
         try disk.submit([.create(name: FileName("a"), byteCount: block)])
         try disk.settle()
@@ -396,7 +396,7 @@ private final class DiskHarness {
         #expect(disk.temporary.bytes("a") == [UInt8](repeating: 199, count: block))
     }
 
-    @Test(arguments: [DiskMode.async, .inline, .thread]) func aReadSeesTheFileThatHadTheNameThen(mode: DiskMode) throws {
+    @Test(arguments: [DiskMode.async, .inline, .thread]) func aReadCompletesBeforeALaterRemove(mode: DiskMode) throws {
         let disk = try DiskHarness(mode: mode)
         try disk.submit([.create(name: FileName("a"), byteCount: block)])
         try disk.settle()
@@ -426,7 +426,7 @@ private final class DiskHarness {
     @Test func theServerDeliversInlineCompletionsInTheSameTurn() throws {
         let harness = try Harness(mode: .inline)
         harness.wish { $0.disk.append(DiskOperation(number: 1, action: .create(name: FileName("a"), byteCount: block))) }
-        try harness.turn(until: "it is made") { harness.handler.diskFinished == [1] }
+        try harness.turn(until: "the file is created") { harness.handler.diskFinished == [1] }
         harness.wish {
             $0.disk.append(DiskOperation(number: 2, action: .write(name: FileName("a"), offset: 0, block: filled(1))))
         }
@@ -437,7 +437,7 @@ private final class DiskHarness {
     @Test func theServerDeliversReads() throws {
         let harness = try Harness(mode: .thread)
         harness.wish { $0.disk.append(DiskOperation(number: 1, action: .create(name: FileName("a"), byteCount: block))) }
-        try harness.turn(until: "it is made") { harness.handler.diskFinished == [1] }
+        try harness.turn(until: "the file is created") { harness.handler.diskFinished == [1] }
         harness.wish {
             $0.disk.append(DiskOperation(number: 2, action: .read(name: FileName("a"), offset: 0, count: 10)))
         }
@@ -445,7 +445,7 @@ private final class DiskHarness {
         #expect(harness.handler.events == ["read 10"])
     }
 
-    @Test func theModeFollowsTheDiskButNotItsHiccups() {
+    @Test func theModeFollowsSustainedLatencyAndIgnoresSpikes() {
         var chooser = DiskModeChooser(mode: .auto, probed: .microseconds(120))
         #expect(chooser.isInline)
         var changes = 0

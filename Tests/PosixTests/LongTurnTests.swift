@@ -6,9 +6,9 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// A loop that does not look at its sockets: while it dozes, and while a script holds it up.
+/// Periods in which the event loop doesn't poll its sockets: deferred client polling, and turns blocked by a script.
 @Suite struct LongTurnTests {
-    /// A server with one client and one peer that have both said something, and so are on the ring where there is one.
+    /// A server with one client and one peer. Both have sent data, so they use io_uring where it is available.
     private func start(_ mode: NetworkMode, _ options: ServerOptions = ServerOptions()) throws -> (
         Harness, client: TestClient, peer: TestClient
     ) {
@@ -16,14 +16,14 @@ import Testing
         let (client, peer) = (try TestClient(port: harness.clientPort), try TestClient(port: harness.peerPort))
         client.send("a")
         peer.send("a")
-        try harness.turn(until: "both are heard") {
+        try harness.turn(until: "both inputs are read") {
             harness.handler.bytesFromClient[1] == 1 && harness.handler.events.contains("peer 1 says a")
         }
         try harness.turns(2)
         return (harness, client, peer)
     }
 
-    /// Has the next turn ask for pulses, and stand still until `isOver` or for `milliseconds`.
+    /// Makes the next turn request busy keepalives, then block until `isOver` or for `milliseconds`.
     private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
         harness.wish { effects in
             harness.handler.beginPulses?(Pulse(frame: Array("p".utf8), links: [PeerLinkID(1)]))
@@ -35,13 +35,13 @@ import Testing
     }
 
     private func readToMark(_ harness: Harness, _ peer: TestClient) throws {
-        try harness.turn(until: "the turn's own output has come") {
+        try harness.turn(until: "the turn's own output has arrived") {
             peer.receive()
             return peer.received.last == UInt8(ascii: "!")
         }
     }
 
-    @Test(arguments: [NetworkMode.auto, .epoll]) func pulsesLeaveWhileTheTurnLastsAndNoLonger(_ mode: NetworkMode) throws {
+    @Test(arguments: [NetworkMode.auto, .epoll]) func busyKeepalivesAreSentOnlyDuringTheTurn(_ mode: NetworkMode) throws {
         let (harness, _, peer) = try start(mode)
         for _ in 0..<2 {
             peer.received = []
@@ -55,18 +55,18 @@ import Testing
         }
     }
 
-    @Test func afterALongTurnAPeerIsHeardBehindManyClients() throws {
+    @Test func afterALongTurnAPeerIsReadAtOnceDespiteManyClients() throws {
         let (harness, _, peer) = try start(.auto)
         let clients = try (0..<300).map { _ in try TestClient(port: harness.clientPort) }
         for client in clients { client.send("a") }
-        try harness.turn(until: "all are heard") { harness.handler.bytesFromClient.count == 301 }
+        try harness.turn(until: "all input is read") { harness.handler.bytesFromClient.count == 301 }
         try harness.turns(2)
         try holdUp(harness, milliseconds: 20_000) {
             peer.receive()
             return !peer.received.isEmpty
         }
         for client in clients + [peer] { client.send("b") }
-        // Until the server's socket has them.
+        // Wait until the bytes have reached the server's socket.
         var unacknowledged: Int32 = 1
         for _ in 0..<20_000 where unacknowledged > 0 {
             usleep(1000)
@@ -76,7 +76,7 @@ import Testing
         #expect(harness.handler.events.contains("peer 1 says b"))
     }
 
-    @Test(arguments: [true, false]) func pulsesFollowAFrameThatHadLeftByHalf(isRead: Bool) throws {
+    @Test(arguments: [true, false]) func busyKeepalivesDoNotInterruptAPartlySentFrame(isRead: Bool) throws {
         let (harness, _, peer) = try start(.auto)
         harness.wish { effects in
             harness.handler.linkOutputs[1]?.append(zeros: 12 << 20)
@@ -91,7 +91,7 @@ import Testing
         #expect(peer.received.withView { $0.firstIndex(of: UInt8(ascii: isRead ? "p" : "!")) } == 12 << 20)
     }
 
-    @Test func aTurnThatHangsIsNotCoveredForEver() throws {
+    @Test func busyKeepalivesStopWhenATurnHangs() throws {
         var options = ServerOptions()
         options.pulseTimeMax = .milliseconds(60)
         let (harness, _, peer) = try start(.auto, options)
@@ -100,22 +100,24 @@ import Testing
         #expect(peer.received.count <= 3)
     }
 
-    @Test(arguments: [NetworkMode.auto, .epoll]) func aPeerEndsADozeAndNothingIsLostInIt(_ mode: NetworkMode) throws {
+    @Test(arguments: [NetworkMode.auto, .epoll]) func peerInputEndsDeferredClientPollingAndNoInputIsLost(_ mode: NetworkMode)
+        throws
+    {
         let (harness, client, peer) = try start(mode)
         let server = harness.server
         client.send("b")
         let before = SystemClock.instant()
         for _ in 0..<2 { server.backend.doze(for: .milliseconds(20), heeding: server.peers.values, and: harness.disk.descriptor) }
-        #expect(SystemClock.instant() - before >= .milliseconds(20), "a client ends none")
+        #expect(SystemClock.instant() - before >= .milliseconds(20), "client input doesn't end the wait")
         peer.send("b")
-        try harness.turn(until: "the peer has ended it, and both are heard") {
+        try harness.turn(until: "the peer has ended the wait and both inputs are read") {
             if harness.handler.events.contains("peer 1 says b") { return harness.handler.bytesFromClient[1] == 2 }
-            // Longer than `turn(until:)` waits.
+            // This is longer than the timeout of `turn(until:)`.
             server.backend.doze(for: .milliseconds(21_000), heeding: server.peers.values, and: harness.disk.descriptor)
             return false
         }
         harness.handler.clientsCanWait = true
         client.send("c")
-        try harness.turn(until: "a client is heard while nobody else speaks") { harness.handler.bytesFromClient[1] == 3 }
+        try harness.turn(until: "a client is read while the peers are idle") { harness.handler.bytesFromClient[1] == 3 }
     }
 }

@@ -34,10 +34,12 @@ import Testing
             effects.closePeers.append(PeerLinkID(1))
         }
         try there.turn(until: "it is closed") { there.handler.events.last == "link closed 1" }
-        try here.turn(until: "all is seen") { here.handler.events == ["dialled 2", "peer 1 says welcome", "link closed 1"] }
+        try here.turn(until: "all events have arrived") {
+            here.handler.events == ["dialled 2", "peer 1 says welcome", "link closed 1"]
+        }
     }
 
-    @Test func aNameIsResolvedBesideTheLoop() throws {
+    @Test func aNameIsResolvedOffTheEventLoop() throws {
         let there = try Harness()
         let here = try Harness(options: options("localhost:\(there.peerPort)"))
         dial(here)
@@ -46,28 +48,28 @@ import Testing
         here.server.dialler.resolver?.stop()
     }
 
-    @Test func aRefusedDialSaysWhy() throws {
-        // A port that was just free.
+    @Test func aRefusedDialReportsTheReason() throws {
+        // A port that has just been closed.
         let port = try Harness().peerPort
         let here = try Harness(options: options("127.0.0.1:\(port)"))
         dial(here)
         try here.turn(until: "it fails") { here.handler.events == ["dial failed 2: Connection refused"] }
-        // And it can be tried again.
+        // The dial can be retried.
         dial(here)
         try here.turn(until: "it fails again") { here.handler.events.count == 2 }
         #expect(here.statistics.dials == 2 && here.statistics.dialFailures == 2)
     }
 
-    @Test func aDialThatNobodyAnswersEnds() throws {
-        let deaf = try DeafListener()
+    @Test func anUnansweredDialTimesOut() throws {
+        let deaf = try UnresponsiveListener()
         var options = try options(deaf.address.text)
         options.dialTime = .milliseconds(50)
         let here = try Harness(options: options)
         dial(here)
-        try here.turn(until: "it is given up") { here.handler.events == ["dial failed 2: no answer in time"] }
+        try here.turn(until: "it times out") { here.handler.events == ["dial failed 2: no answer in time"] }
     }
 
-    /// A node with a peer whose name has these addresses.
+    /// A node with a peer whose name resolves to these addresses.
     private func node(_ addresses: String...) throws -> Harness {
         var options = try options("peer.test:1")
         let found = try addresses.map { try SocketAddress.resolve(HostAndPort($0), numericOnly: true) }
@@ -113,8 +115,8 @@ import Testing
         try here.turn(until: "it is open") { here.handler.events.last == "dialled 2" }
     }
 
-    /// A name may keep the number of a machine that is gone, and somebody else answers there.
-    @Test func anAddressWhoseLinkDidNotLastIsTriedLast() throws {
+    /// A name may still resolve to the address of a removed machine, where another server now answers.
+    @Test func anAddressWithAShortLivedLinkIsTriedLast() throws {
         let addresses = try ["127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"].map {
             try SocketAddress.resolve(HostAndPort($0), numericOnly: true)
         }
@@ -129,7 +131,7 @@ import Testing
         #expect(order(10) == [1, 2, 3])
         connect(1, 10)
         #expect(order(11) == [2, 3, 1])
-        // A dial that reached nobody changes nothing, however late the next one is.
+        // A dial that connects nowhere doesn't change the order, however late the next one is.
         #expect(order(100) == [2, 3, 1])
         connect(2, 100)
         #expect(order(101) == [3, 1, 2])
@@ -141,14 +143,14 @@ import Testing
 
     @Test func anAddressThatDoesNotAnswerLeavesTimeForTheOthers() throws {
         let there = try Harness()
-        let deaf = try DeafListener()
+        let deaf = try UnresponsiveListener()
         let here = try node(deaf.address.text, "127.0.0.1:\(there.peerPort)")
         defer { here.server.dialler.resolver?.stop() }
         dial(here)
         try here.turn(until: "it is open") { here.handler.events == ["dialled 2"] }
     }
 
-    @Test func aNameThatDoesNotExistFailsWithinTheTime() throws {
+    @Test func anUnknownHostFailsWithinTheDialTimeout() throws {
         var options = try options("no-such-host.invalid:7101")
         options.dialTime = .milliseconds(100)
         let here = try Harness(options: options)
@@ -164,7 +166,7 @@ import Testing
         try here.turn(until: "it fails") { here.handler.events == ["dial failed 2: the address of node 2 is unknown"] }
     }
 
-    @Test func thePeerPortHasALimit() throws {
+    @Test func thePeerPortHasAConnectionLimit() throws {
         var options = ServerOptions()
         options.peersMax = 2
         let harness = try Harness(options: options)
@@ -177,7 +179,7 @@ import Testing
         #expect(peers[2].text.isEmpty)
     }
 
-    @Test func acceptedConnectionsTakeTheListenersOptionsOver() throws {
+    @Test func acceptedConnectionsInheritTheListenersOptions() throws {
         let harness = try Harness()
         let client = try TestClient(port: harness.clientPort)
         client.send("x")
@@ -191,8 +193,8 @@ import Testing
     }
 }
 
-/// A listener whose queue is full: the kernel drops what comes next.
-private final class DeafListener {
+/// A listener with a full backlog, so the kernel drops new connection attempts.
+private final class UnresponsiveListener {
     let address: SocketAddress
     private var descriptors: [Int32]
 

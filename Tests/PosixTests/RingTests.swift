@@ -7,13 +7,13 @@ import Testing
 @testable import Server
 
 extension NetworkMode {
-    /// Those that this machine has.
+    /// The modes that this machine supports.
     static let available: [NetworkMode] = (try? Ring()) == nil ? [.epoll] : [.epoll, .ring]
 }
 
-/// Connections that have moved to the ring, and their ways back. `ClientTests` has what both modes share.
+/// Connections that move to io_uring and back to epoll. `ClientTests` covers the behaviour that both modes share.
 @Suite(.enabled(if: NetworkMode.available.contains(.ring))) struct RingTests {
-    /// A client that the ring receives for.
+    /// Connects a client whose input is received through io_uring.
     private func connect(_ harness: Harness) throws -> TestClient {
         let client = try TestClient(port: harness.clientPort)
         client.send("x")
@@ -48,10 +48,10 @@ extension NetworkMode {
             return zip(clients, sent).allSatisfy { $0.received.count >= $1.count }
         }
         #expect(zip(clients, sent).allSatisfy { $0.received == $1 })
-        #expect(counts.count > 2, "connections went to the ring and back")
+        #expect(counts.count > 2, "connections moved to io_uring and back")
     }
 
-    @Test func moreIsReceivedAtOnceThanThereAreBuffers() throws {
+    @Test func inputBeyondTheRingsBuffersIsNotLost() throws {
         let harness = try Harness(.ring)
         let clients = try (0..<300).map { _ in try connect(harness) }
         #expect(inRing(harness) == 300)
@@ -60,17 +60,17 @@ extension NetworkMode {
         try harness.turn(until: "all is echoed") { clients.allSatisfy { $0.text == text } }
     }
 
-    @Test(arguments: [false, true]) func aCloseEndsTheReceiveAndTheConnection(afterOutput: Bool) throws {
+    @Test(arguments: [false, true]) func aCloseCancelsTheReceiveAndEndsTheConnection(afterOutput: Bool) throws {
         let harness = try Harness(.ring)
         let client = try connect(harness)
         #expect(inRing(harness) == 1)
         harness.wish { $0.closeClients.append((ConnectionID(1), afterOutput: afterOutput)) }
-        try harness.turn(until: "the client knows") { client.text.isEmpty && client.hasEnded }
+        try harness.turn(until: "the client sees the close") { client.text.isEmpty && client.hasEnded }
         _ = try connect(harness)
         #expect(harness.handler.closes(of: 1) == 1)
     }
 
-    @Test func aPausedClientIsReadToItsEndLater() throws {
+    @Test func aPausedClientIsReadCompletelyWhenItResumes() throws {
         let harness = try Harness(.ring)
         let client = try connect(harness)
         harness.wish { $0.reading.append((ConnectionID(1), enabled: false)) }
@@ -94,12 +94,12 @@ extension NetworkMode {
         #expect(client.text == "A")
     }
 
-    /// As containers do it: a seccomp filter answers io_uring_setup with EPERM.
-    @Test func whereItIsForbiddenEpollServes() async {
+    /// As in many containers, a seccomp filter makes io_uring_setup fail with EPERM.
+    @Test func autoModeFallsBackToEpollWhenIOUringIsForbidden() async {
         await #expect(processExitsWith: .success) {
             typealias Control = @convention(c) (Int32, UInt, UnsafeRawPointer?, UInt, UInt) -> Int32
             let control = unsafeBitCast(try #require(dlsym(nil, "prctl")), to: Control.self)
-            // Load the call's number; if it is 425 fail, else allow.
+            // Load the system call number; fail if it is 425 (io_uring_setup), otherwise allow.
             let filter: [UInt64] = [0x20, 425 << 32 | 0x0100_0015, 0x0005_0001 << 32 | 0x06, 0x7FFF_0000 << 32 | 0x06]
             let (noNewPrivileges, seccomp): (Int32, Int32) = (38, 22)
             let isSet = filter.withUnsafeBytes {

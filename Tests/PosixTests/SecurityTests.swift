@@ -6,9 +6,9 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// The layer without OpenSSL. Tests/encryption has it with.
+/// Tests the security layer without OpenSSL. Tests/encryption tests it with OpenSSL.
 @Suite struct SecurityTests {
-    /// Records are their content and 22 bytes, as those of TLS 1.3 are.
+    /// A mock TLS session. Each record is its content plus 22 bytes, as in TLS 1.3.
     final class Session: TLSSession {
         let output = ByteBuffer()
         let isEstablished = true
@@ -19,7 +19,7 @@ import Testing
         func endOutput() { output.append(zeros: 24) }
     }
 
-    /// A socket that takes, and whose other end has, as much as the test says.
+    /// A mock socket. The test sets how many bytes it accepts and how many have arrived.
     final class Wire: NetworkBackend {
         var (room, taken, arrived) = (0, 0, 0)
         func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
@@ -67,14 +67,14 @@ import Testing
         return layer.send(socket, from: buffer)
     }
 
-    @Test func bytesHaveLeftWhenTheirWholeRecordHas() {
+    @Test func bytesCountAsSentWhenTheirWholeRecordIsSent() {
         for room in [0, record - 1, record, 3 * record, 7 * record - 1, 7 * record + 1] {
             #expect(send(replies, room: room) == .blocked)
             #expect(replies.passed == room / record * tlsRecordBytesMax && wire.taken == room)
         }
     }
 
-    @Test func bytesHaveArrivedWhenTheirWholeRecordHas() {
+    @Test func bytesCountAsArrivedWhenTheirWholeRecordHasArrived() {
         _ = send(replies, room: 4 * record)
         wire.arrived = record - 1
         #expect(!layer.hasArrived(socket, but: replies.passed - 10))
@@ -82,21 +82,21 @@ import Testing
         #expect(layer.hasArrived(socket, but: replies.passed - 10))
     }
 
-    @Test func recordsThatWaitLeaveNeitherInAHoldNorAtAClose() {
+    @Test func pendingRecordsAreNotSentWhileRepliesAreHeldOrAtClose() {
         _ = send(replies, room: 10)
         #expect(send(ByteBuffer(), room: .max) == .sent)
         layer.closeGracefully(socket, deadline: .never)
         #expect(wire.taken == 10 && replies.passed == 0)
     }
 
-    @Test func droppedOutputEndsTheConnection() {
+    @Test func droppedOutputClosesTheConnection() {
         _ = send(replies, room: 10)
         replies.removeAll()
         replies.append("+OK\r\n")
         #expect(send(replies, room: .max) == .broken(reason: "its output was dropped"))
     }
 
-    @Test func aFastReaderGetsItsShareOfATurn() {
+    @Test func outputPerTurnIsLimitedForAFastReader() {
         #expect(send(replies, room: .max) == .blocked && replies.passed >> 20 == 1)
     }
 
@@ -113,7 +113,7 @@ import Testing
         return harness
     }
 
-    @Test func silentConnectionsAreNotReportedAndKeepNoMemberOut() throws {
+    @Test func silentConnectionsAreNotReportedAndDoNotLockOutMembers() throws {
         let there = try node(1)
         let silent = try (0..<40).map { _ in try TestClient(port: there.peerPort) }
         try there.turn(until: "the oldest are closed") { silent.count { $0.text.isEmpty && $0.hasEnded } == 8 }
@@ -126,7 +126,7 @@ import Testing
         #expect(there.handler.events == ["accepted 1", "node 2 proven by secret"])
     }
 
-    @Test func aHandshakeHasItsTime() throws {
+    @Test func aHandshakeTimesOut() throws {
         let there = try node(1, time: 20)
         let silent = try TestClient(port: there.peerPort)
         try there.turn(until: "it is closed") { silent.text.isEmpty && silent.hasEnded }
@@ -135,7 +135,7 @@ import Testing
         #expect(there.handler.events.isEmpty && there.server.backend.handshakeCount(on: Purpose.peers) == 0)
     }
 
-    @Test func aSilentClientIsAPlainOneWhereTLSIsOptional() throws {
+    @Test func aSilentClientIsTreatedAsPlaintextWhenTLSIsOptional() throws {
         var security = layer.options
         (security.clientTLS, security.clientHandshakeTime) = (.optional, .milliseconds(20))
         let harness = try Harness(security: security)
@@ -146,7 +146,7 @@ import Testing
     }
 
     #if !TLS
-        @Test func aBuildWithoutTLSSaysSo() {
+        @Test func aBuildWithoutTLSExplainsHowToEnableIt() {
             let error = #expect(throws: SecurityError.self) {
                 _ = try TLSFiles(certificate: "a", key: "b", authorities: nil).load()
             }

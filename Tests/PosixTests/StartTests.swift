@@ -5,14 +5,14 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// The program itself, started wrongly: one clear line each, and the right exit code.
+/// Start-up errors of the `kvd` binary: each gives one clear line and the right exit code.
 @Suite struct StartTests {
-    /// Where the programs are: beside the tests.
+    /// The path of a binary, which is built next to the tests.
     static func program(_ name: String) throws -> URL {
         let executable = URL(fileURLWithPath: ProcessInformation.executable)
         var directory = executable.deletingLastPathComponent()
         for argument in CommandLine.arguments where argument.contains(".xctest") {
-            // The test runner is the toolchain's; the bundle lies where the products are.
+            // The test runner belongs to the toolchain, but the bundle is in the directory of the build products.
             directory = URL(fileURLWithPath: argument).deletingLastPathComponent()
         }
         let url = directory.appendingPathComponent(name)
@@ -27,7 +27,7 @@ import Testing
 
     static let cluster = "00112233445566778899aabbccddeeff"
 
-    /// A `kvd` that runs.
+    /// A running `kvd`.
     final class Running {
         let process = Process()
         private let pipe = Pipe()
@@ -42,7 +42,7 @@ import Testing
 
         deinit { if process.isRunning { kill(process.processIdentifier, SIGKILL) } }
 
-        /// Reads the log until it has `text`.
+        /// Reads the log until it contains `text`.
         func wait(for text: String) throws {
             var seen = ""
             while !seen.contains(text) {
@@ -52,7 +52,7 @@ import Testing
             }
         }
 
-        /// Waits for the end.
+        /// Waits for the process to exit.
         func outcome() -> Outcome {
             let output = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
             process.waitUntilExit()
@@ -86,19 +86,19 @@ import Testing
         (["--segment-bytes", "1000"], "a multiple of 4096"),
         (["--max-clients", "0"], "a number from 1 to 1000000"),
     ])
-    func aWrongCommandLineIsExplained(more: [String], expected: String) throws {
+    func anInvalidCommandLineIsExplained(more: [String], expected: String) throws {
         let outcome = try run(["--id", "1", "--cluster-id", StartTests.cluster, "--data", "/nowhere"] + more)
         #expect(outcome.code == 64)
         #expect(outcome.output.contains(expected), "\(outcome.output)")
     }
 
-    @Test func whatIsMissingIsNamed() throws {
+    @Test func aMissingRequiredOptionIsNamed() throws {
         let outcome = try run([])
         #expect(outcome.code == 64)
         #expect(outcome.output.contains("--id"))
     }
 
-    @Test func aPortInUseIsOneLine() throws {
+    @Test func aPortInUseGivesOneErrorLine() throws {
         let temporary = try TemporaryDirectory()
         let any = try SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)
         let socket = try BoundSocket(any)
@@ -108,12 +108,12 @@ import Testing
         expectOneLine(outcome, "can't listen on \(socket.address.text): the port is in use")
     }
 
-    @Test func anUnwritableDirectoryIsOneLine() throws {
+    @Test func anUnwritableDirectoryGivesOneErrorLine() throws {
         let outcome = try run(arguments("/sys/coracle-test"))
         expectOneLine(outcome, "can't make data directory /sys/coracle-test")
     }
 
-    @Test func aNodeStopsInOrderAndItsDirectoryIsItsOwn() throws {
+    @Test func aNodeStopsGracefullyAndItsDirectoryIsProtected() throws {
         let temporary = try TemporaryDirectory()
         let first = try Running(arguments(temporary.path))
         try first.wait(for: "serves clients on")
@@ -130,7 +130,7 @@ import Testing
         let other = String(StartTests.cluster.reversed())
         expectOneLine(try run(arguments(temporary.path, cluster: other)), "it belongs to cluster \(StartTests.cluster)")
         expectOneLine(try run(arguments(temporary.path, id: 2)), "it belongs to node 1")
-        // A byte of the first segment's header.
+        // Corrupt a byte of the first segment's header.
         let log = try #require(temporary.files().first { $0.hasPrefix("log-") })
         let file = try FileHandle(forUpdating: URL(fileURLWithPath: "\(temporary.path)/\(log)"))
         try file.write(contentsOf: Data([0x55]))

@@ -9,10 +9,10 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// What a test's own machinery can fail with.
+/// An error of the test harness.
 enum TestError: Error { case timedOut(String), system(Int32) }
 
-/// A directory that goes away with its owner.
+/// A directory that is removed on deinit.
 final class TemporaryDirectory {
     let path: String
     init() throws {
@@ -28,17 +28,17 @@ final class TemporaryDirectory {
     func bytes(_ name: String) -> [UInt8] { FileManager.default.contents(atPath: "\(path)/\(name)").map { [UInt8]($0) } ?? [] }
 }
 
-/// Stands in for a node: echoes what clients send, remembers what happened, and does more when a test says so.
+/// A mock node: it echoes client input, records events, and emits the effects that a test requests.
 final class EchoHandler: TurnHandler {
     var events: [String] = []
     var clientOutputs: [UInt64: ByteBuffer] = [:]
     var linkOutputs: [UInt64: ByteBuffer] = [:]
     var echoes = true
-    /// Bytes got from each client in the turn that runs, and the most that came in one turn.
+    /// The bytes received from each client in the current turn, and the maximum over all turns.
     var turnBytes: [UInt64: Int] = [:]
     var turnBytesMost = 0
     var bytesFromClient: [UInt64: Int] = [:]
-    /// What the next turn is to do besides.
+    /// Additional effects for the next turn.
     var wishes: [(inout NodeEffects) -> Void] = []
     var diskFinished: [UInt64] = []
     var exitsOnShutdown = true
@@ -46,7 +46,7 @@ final class EchoHandler: TurnHandler {
     var wantsTurns = false
     var beginPulses: ((Pulse) -> Void)?
     var clientsCanWait = false
-    /// What is answered to requests of HTTP; nil: their path.
+    /// The body of HTTP responses. If nil, the request's path is returned.
     var webBody: String?
 
     func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects) {
@@ -107,7 +107,7 @@ final class EchoHandler: TurnHandler {
         effects.clientOutput.append(ConnectionID(connection))
     }
 
-    /// Turns come often, so that a test can look at its condition.
+    /// Turns are frequent, so that a test can poll its condition.
     var nextDeadline: Instant { wantsTurns ? Instant(nanoseconds: 0) : SystemClock.instant() + .milliseconds(5) }
     func output(of connection: ConnectionID) -> ByteBuffer? { clientOutputs[connection.rawValue] }
     func output(of link: PeerLinkID) -> ByteBuffer? { linkOutputs[link.rawValue] }
@@ -115,7 +115,7 @@ final class EchoHandler: TurnHandler {
     func closes(of connection: UInt64) -> Int { events.filter { $0 == "closed \(connection)" }.count }
 }
 
-/// A server on ports of its own, turned by the test: no thread, no waiting but in the loop itself.
+/// A server on free ports. The test runs its turns directly, without a separate thread.
 final class Harness {
     let handler = EchoHandler()
     let server: Server<SecureBackend<SocketBackend>, EchoHandler>
@@ -156,7 +156,7 @@ final class Harness {
 
     deinit { disk.stop() }
 
-    /// Turns the server until `condition` holds.
+    /// Runs turns until `condition` holds.
     func turn(until what: String, _ condition: () throws -> Bool) throws {
         let limit = SystemClock.instant() + .milliseconds(20_000)
         while try !condition() {
@@ -167,11 +167,11 @@ final class Harness {
 
     func turns(_ count: Int) throws { for _ in 0..<count { try server.turn() } }
 
-    /// Has the next turn do something.
+    /// Schedules effects for the next turn.
     func wish(_ wish: @escaping (inout NodeEffects) -> Void) { handler.wishes.append(wish) }
 }
 
-/// A client's end of a connection; nothing it does blocks.
+/// A non-blocking client connection.
 final class TestClient {
     let descriptor: Int32
     var received: [UInt8] = []
@@ -191,7 +191,7 @@ final class TestClient {
 
     deinit { close(descriptor) }
 
-    /// Sends what the kernel takes; how many bytes that was.
+    /// Sends as much as the kernel accepts, and returns the byte count.
     @discardableResult
     func send(_ bytes: ArraySlice<UInt8>) -> Int {
         bytes.withUnsafeBytes { max(0, Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))) }
@@ -199,7 +199,7 @@ final class TestClient {
     @discardableResult
     func send(_ text: String) -> Int { send(Array(text.utf8)[...]) }
 
-    /// Takes all that is there.
+    /// Reads all available input.
     func receive() {
         var chunk = [UInt8](repeating: 0, count: 65_536)
         while true {
@@ -224,14 +224,14 @@ final class TestClient {
 
     func endSending() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-    /// Closes with a reset instead of an orderly end.
+    /// Makes the close send a TCP reset instead of a FIN.
     func resetOnClose() {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 }
 
-/// Gives the calling process mounts of its own and mounts a file system there; false where that is not allowed.
+/// Moves the process into a new mount namespace and mounts a file system there. Returns false if that is not permitted.
 func mountInOwnNamespace(_ type: String, at path: String, options: String? = nil) -> Bool {
     typealias Unshare = @convention(c) (Int32) -> Int32
     typealias Mount =

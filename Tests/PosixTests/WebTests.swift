@@ -6,7 +6,7 @@ import Testing
 @testable import Posix
 @testable import Server
 
-/// Requests of HTTP through the whole loop, on real sockets.
+/// HTTP requests through the whole event loop, on real sockets.
 @Suite struct WebTests {
     private func harness(_ change: (inout ServerOptions) -> Void = { _ in }) throws -> (harness: Harness, port: UInt16) {
         var options = ServerOptions()
@@ -18,7 +18,7 @@ import Testing
         return (harness, port)
     }
 
-    @Test func aRequestIsAnsweredAndTheConnectionEnds() throws {
+    @Test func aRequestIsAnsweredAndTheConnectionCloses() throws {
         let (harness, port) = try harness()
         let client = try TestClient(port: port)
         client.send("GET /path?x HTTP/1.1\r\nHo")
@@ -30,10 +30,10 @@ import Testing
         head.send("HEAD / HTTP/1.0\r\n\r\n")
         try harness.turn(until: "it is answered") { head.text.hasSuffix("\r\n\r\n") }
         #expect(head.text.contains("Content-Length: 1\r\n"))
-        try harness.turn(until: "nothing is left") { harness.server.web.isEmpty }
+        try harness.turn(until: "no connection is left") { harness.server.web.isEmpty }
     }
 
-    @Test func badRequestsAndSlowOnesEnd() throws {
+    @Test func invalidAndSlowRequestsAreRejected() throws {
         let (harness, port) = try harness { $0.webRequestTime = .milliseconds(50) }
         let wrong = try TestClient(port: port)
         wrong.send("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -44,10 +44,10 @@ import Testing
         #expect(!harness.handler.events.contains { $0.hasPrefix("asked") })
     }
 
-    @Test func thereIsALimitOnConnectionsThatCostsClientsNothing() throws {
+    @Test func theHTTPConnectionLimitIsSeparateFromTheClientLimit() throws {
         let (harness, port) = try harness { ($0.webMax, $0.clientsMax) = (2, 1) }
         let idle = try (0..<2).map { _ in try TestClient(port: port) }
-        try harness.turn(until: "both are there") { harness.server.web.count == 2 }
+        try harness.turn(until: "both are connected") { harness.server.web.count == 2 }
         let third = try TestClient(port: port)
         try harness.turn(until: "it is refused") { third.text.hasPrefix("HTTP/1.1 503 Service Unavailable\r\n") }
         let client = try TestClient(port: harness.clientPort)
@@ -56,12 +56,12 @@ import Testing
         #expect(idle.allSatisfy { $0.text.isEmpty })
     }
 
-    @Test func anAnswerThatNobodyTakesIsGivenUp() throws {
+    @Test func anUnreadResponseTimesOut() throws {
         let (harness, port) = try harness { $0.webAnswerTime = .milliseconds(50) }
         harness.handler.webBody = String(repeating: "x", count: 16 << 20)
         let client = try TestClient(port: port, receiveBuffer: 4096)
         client.send("GET / HTTP/1.0\r\n\r\n")
-        try harness.turn(until: "it was begun") { harness.server.web.values.contains { $0.output != nil } }
-        try harness.turn(until: "it is given up") { harness.server.web.isEmpty }
+        try harness.turn(until: "the response has started") { harness.server.web.values.contains { $0.output != nil } }
+        try harness.turn(until: "it times out") { harness.server.web.isEmpty }
     }
 }

@@ -1,7 +1,7 @@
 import Foundation
 
-// Scenario files: short histories with a written outcome, in `Simulations/Scenarios`. Lines that begin with "> " are commands, the lines under each say what
-// it did; comments and empty lines stay.
+// Scenarios are golden files in `Simulations/Scenarios`. Lines that begin with "> " are commands, and the lines below each are
+// its expected output. Comments and empty lines are preserved.
 
 /// A folder of scenario files.
 package struct ScenarioFolder: Sendable {
@@ -16,10 +16,10 @@ package struct ScenarioFolder: Sendable {
         files = names.filter { $0.hasSuffix(".txt") }.sorted()
     }
 
-    /// Plays a file. With `CORACLE_REWRITE=1` in the environment it is written anew.
+    /// Runs a scenario file. With `CORACLE_REWRITE=1` in the environment, regenerates the file instead of comparing.
     ///
-    /// - Parameter carryOut: a command's words; what it did, line by line.
-    /// - Returns: the first line that does not go as written; nil when all do.
+    /// - Parameter carryOut: executes one command and returns its output lines.
+    /// - Returns: a description of the first line that differs, or nil if all match.
     package func play(_ file: String, _ carryOut: ([String]) -> [String]) throws -> String? {
         let place = url.appending(path: file)
         let expected = try String(contentsOf: place, encoding: .utf8)
@@ -39,7 +39,7 @@ package struct ScenarioFolder: Sendable {
     }
 }
 
-/// The text of a scenario as it should be.
+/// Runs a scenario's commands and returns its text with the actual output.
 package func playScenario(_ text: String, _ carryOut: ([String]) -> [String]) -> String {
     var result: [String] = []
     for line in text.split(separator: "\n", omittingEmptySubsequences: false) {

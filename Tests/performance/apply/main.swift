@@ -1,19 +1,19 @@
-// kvapply: applies files of commands to a state machine, in process, and says how long that took and what it takes in memory. No log, no
-// network, no quorum: what stands beside the time per call that Redis measures of itself. Tests/performance/commands drives it.
+// kvapply: applies files of commands to an in-process state machine, and reports the time and memory used. There is no log,
+// network or quorum, so the times are comparable with Redis's own time per call. Tests/performance/commands drives it.
 //
-// Reads orders from standard input, one a line, and answers each with one line:
+// It reads one request per line from standard input, and answers each with one line:
 //
 //     apply PATH    applies the commands (RESP, as a client sends them): "commands errors"
-//     time PATH     the same, measured: "commands errors ns-in-execute ns-in-all-of-apply"
-//     memory        "bytes that the database accounts for, bytes of the process that are resident"
+//     time PATH     the same, with timing: "commands errors ns-in-execute ns-in-all-of-apply"
+//     memory        "accounted-bytes resident-bytes"
 //     check         verifies the keyspaces' invariants: "good"
 //     flush         drops everything: "keys"
-//     fill N BYTES  sets N keys of 16 bytes to values of BYTES: "ns-in-all-of-apply"
-//     set N BYTES   sets N of them again, at random, likewise
-//     record BUDGET a record of the state, encoded in slices of BUDGET bytes, and loaded again in such pieces:
-//                   "keys bytes ns-to-begin ns-to-encode ns-of-the-longest-slice ns-to-load ns-of-the-longest-piece digests-equal"
-//     hold          begins a record that is not encoded: "open records"
-//     drop          ends it: "bytes that it held"
+//     fill N BYTES  sets N keys with 16-byte names to values of BYTES bytes: "ns-in-all-of-apply"
+//     set N BYTES   overwrites N random keys: "ns-in-all-of-apply"
+//     record BUDGET encodes a point-in-time view in slices of BUDGET bytes, and loads it in chunks of that size:
+//                   "keys bytes ns-to-begin ns-to-encode ns-of-the-longest-slice ns-to-load ns-of-the-longest-chunk digests-equal"
+//     hold          opens a point-in-time view without encoding it: "open-views"
+//     drop          closes that view: "bytes-held"
 
 import Base
 import Commands
@@ -28,7 +28,7 @@ func nanoseconds() -> UInt64 {
     return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
 }
 
-/// The content of a file, or nil.
+/// The contents of a file, or nil if it can't be opened.
 func contents(of path: String) -> ByteBuffer? {
     guard let file = fopen(path, "r") else { return nil }
     defer { fclose(file) }
@@ -41,14 +41,14 @@ func contents(of path: String) -> ByteBuffer? {
     }
 }
 
-/// Bytes of this process that are in memory.
+/// The resident memory of this process, in bytes.
 func residentBytes() -> Int {
     guard let file = contents(of: "/proc/self/statm") else { return 0 }
     let words = withExtendedLifetime(file) { file.view.text.split(separator: " ") }
     return words.count > 1 ? (Int(words[1]) ?? 0) * Int(getpagesize()) : 0
 }
 
-/// A state machine that commands are applied to, 16 to an entry.
+/// Applies commands to a state machine, 16 per entry.
 final class Applier {
     static let itemsPerEntry = 16
 
@@ -61,11 +61,11 @@ final class Applier {
     private var now = WallTime(microseconds: 1_700_000_000_000_000)
     private(set) var commands = 0
     private(set) var errors = 0
-    /// Nanoseconds inside of `execute` and `read`, and in everything that applying takes.
+    /// Nanoseconds spent in `execute` and `read`, and in the whole apply path.
     private(set) var inExecute: UInt64 = 0
     private(set) var inAll: UInt64 = 0
 
-    /// Applies a file of commands. False where it is not well-formed.
+    /// Applies a file of commands. Returns false if it is malformed.
     func apply(_ bytes: ByteView) -> Bool {
         (commands, errors, inExecute, inAll) = (0, 0, 0, 0)
         var parser = RequestParser()
@@ -132,7 +132,7 @@ final class Applier {
         if output.count > offset, output.view[offset] == UInt8(ascii: "-") { errors += 1 }
     }
 
-    /// Sets keys from `first` on, of 16 bytes each; at random ones where `below` says of how many.
+    /// Sets `count` keys with 16-byte names: consecutive ones, or random ones among the first `below`.
     func set(_ count: Int, bytes: Int, below: Int? = nil) {
         (commands, errors, inExecute, inAll) = (0, 0, 0, 0)
         guard case .command(let command) = resolvedSet() else { return }
@@ -172,13 +172,13 @@ final class Applier {
 
     private var held: StateView?
 
-    /// Begins a record that is not encoded.
+    /// Opens a point-in-time view without encoding it.
     func hold() -> Int {
         held = machine.openView()
         return machine.openViews
     }
 
-    /// Ends it.
+    /// Closes that view and returns the bytes that it held.
     func drop() -> Int {
         let bytes = held?.pendingBytes ?? 0
         held?.cancel()
@@ -186,7 +186,7 @@ final class Applier {
         return bytes
     }
 
-    /// Records the state, encodes the record in slices and loads what was encoded.
+    /// Opens a point-in-time view, encodes it in slices and loads the result.
     func record(budget: Int) -> String {
         let output = ByteBuffer(capacity: 1 << 20)
         let digest = machine.digest()
@@ -194,7 +194,7 @@ final class Applier {
         guard let record = machine.openView() else { return "no record" }
         let toBegin = nanoseconds() - start
         var (toEncode, longestSlice): (UInt64, UInt64) = (0, 0)
-        // As a writer would take it: in a buffer of its own, which is handed on.
+        // Like the state file writer, encode each slice into a separate buffer and pass it on.
         let slice = ByteBuffer(capacity: budget + (1 << 17))
         var isDone = false
         while !isDone {
@@ -228,13 +228,13 @@ final class Applier {
         }
     }
 
-    /// Bytes that the database says it takes.
+    /// The memory that the database accounts for, in bytes.
     var usedMemory: Int { machine.usedMemory }
 
-    /// Stops the process where something is not what it must be.
+    /// Crashes if an invariant is violated.
     func checkInvariants() { for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() } }
 
-    /// Keys of database 0.
+    /// The number of keys in database 0.
     var keys: Int { machine.keyCount(0) }
 
     /// Drops everything.

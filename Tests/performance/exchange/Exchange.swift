@@ -4,9 +4,9 @@ import Consensus
 import Node
 import Storage
 
-/// Three nodes in one process, with links and disks that never fail and take no time: every run is the same.
+/// Three nodes in one process, with instant and reliable links and disks. Every run is identical.
 final class Exchange {
-    /// A node, and what it wants done.
+    /// A node and its pending effects.
     final class Member {
         let node: Node
         var effects = NodeEffects()
@@ -29,9 +29,9 @@ final class Exchange {
 
     private var now = Now(instant: Instant(nanoseconds: 1), wall: WallTime(microseconds: 1_700_000_000_000_000))
     private(set) var members: [Member] = []
-    /// The member whose work is counted.
+    /// The member whose instructions are counted.
     var counted: Member?
-    /// What all clients have received.
+    /// The replies that all clients have received.
     let replies = ByteBuffer()
 
     init() throws {
@@ -44,11 +44,11 @@ final class Exchange {
         member.node.handle(event, now: now, into: &member.effects)
     }
 
-    /// Callgrind counts within this function alone, by its name.
+    /// Callgrind counts only inside this function, which it finds by name.
     @inline(never)
     func countedWork(_ event: NodeEvent, _ member: Member) { member.node.handle(event, now: now, into: &member.effects) }
 
-    /// A turn of each node. A link has the number of the node that it leads to.
+    /// Runs one turn of each node. A link's id is the id of the node at its other end.
     func turn(microseconds: UInt64) {
         now.instant = now.instant + .microseconds(microseconds)
         now.wall.microseconds += Int64(microseconds)

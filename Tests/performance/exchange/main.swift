@@ -1,5 +1,6 @@
-// kvexchange ROLE PIPELINE COUNT WORD…: 50 clients send a command COUNT times to the leader of three nodes, for Tests/performance/instructions, which
-// counts the work of the `leader` or of a `follower`. The word KEY becomes one of 1,000 keys that exist, VALUE 64 bytes, and SCRIPT:source a loaded script's name.
+// kvexchange ROLE PIPELINE COUNT WORD…: 50 clients send a command to the leader of three nodes, COUNT times in total.
+// Tests/performance/instructions uses it to count the instructions of the `leader` or a `follower`. KEY is replaced with one of
+// 1,000 existing keys, VALUE with 64 bytes, and SCRIPT:source with the SHA-1 of the loaded script.
 import Base
 import Consensus
 import Node

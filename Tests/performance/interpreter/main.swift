@@ -5,7 +5,7 @@ import Lua
 // kvlua FILE [BUDGET]: runs a Lua program as `lua5.1 FILE` does, pausing after each BUDGET instructions. For
 // Tests/performance/lua.
 
-/// The bytes of a file, or nil where it can't be read.
+/// The contents of a file, or nil if it can't be read.
 func contents(of path: String) -> [UInt8]? {
     guard let file = fopen(path, "r") else { return nil }
     defer { fclose(file) }
@@ -18,7 +18,7 @@ func contents(of path: String) -> [UInt8]? {
     }
 }
 
-/// What the program prints, written in large pieces.
+/// Buffers the program's output.
 final class Output {
     private var bytes: [UInt8] = []
 

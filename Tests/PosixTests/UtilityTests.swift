@@ -7,8 +7,8 @@ import Testing
 @testable import Posix
 @testable import Server
 
-@Suite struct PartsTests {
-    @Test func addressesAreReadAndWritten() throws {
+@Suite struct UtilityTests {
+    @Test func addressesAreParsedAndFormatted() throws {
         for (text, host, port) in [
             ("127.0.0.1:7001", "127.0.0.1", 7001), ("[::1]:80", "::1", 80), ("node-2.internal:0", "node-2.internal", 0),
             ("h:65535", "h", 65535),
@@ -21,14 +21,14 @@ import Testing
         }
     }
 
-    @Test func numericAddressesResolveWithoutAName() throws {
+    @Test func numericAddressesResolveWithoutALookup() throws {
         for text in ["127.0.0.1:7001", "[::1]:7001", "0.0.0.0:0"] {
             #expect(try SocketAddress.resolve(HostAndPort(text), numericOnly: true).text == text)
         }
         #expect(throws: PosixError.self) { try SocketAddress.resolve(HostAndPort("localhost:1"), numericOnly: true) }
     }
 
-    @Test func aPortInUseIsSaid() throws {
+    @Test func aPortInUseIsReported() throws {
         let any = try SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)
         let statistics = DriverStatistics()
         let backend = try SocketBackend(statistics: statistics)
@@ -48,7 +48,7 @@ import Testing
 
     @Test func allAddressesOfANameAreListenedOn() throws {
         let name = try HostAndPort("node.test:0")
-        // 192.0.2.0/24 is for documentation (RFC 5737): no machine has it.
+        // 192.0.2.0/24 is reserved for documentation (RFC 5737), so no machine has this address.
         let (sockets, passedOver) = try BoundSocket.all(
             of: name, lookUp: lookUp("127.0.0.1:0", "192.0.2.1:0", "127.0.0.2:0"))
         let port = sockets[0].address.port
@@ -57,7 +57,7 @@ import Testing
         #expect(throws: PosixError.listen(address: "192.0.2.1:0", code: EADDRNOTAVAIL)) {
             try BoundSocket.all(of: name, lookUp: lookUp("192.0.2.1:0"))
         }
-        // One that somebody else has is not passed over: half of the clients would find him.
+        // An address that another process listens on is not skipped, because some clients would connect to that process.
         let taken = sockets[1].address.text
         let listening = try sockets[1].listen(backlog: 1)
         defer { close(listening) }
@@ -86,7 +86,7 @@ import Testing
         #expect(timestamp(WallTime(microseconds: 1_234)) == "1970-01-01T00:00:00.001Z")
     }
 
-    @Test func logLinesAreOneLineOfTheirLevelAndAbove() throws {
+    @Test func logLinesAreFilteredByLevelAndSanitized() throws {
         var ends: [Int32] = [0, 0]
         #expect(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
@@ -101,7 +101,7 @@ import Testing
         #expect(Logger.level(named: "debug") == .debug && Logger.level(named: "loud") == nil)
     }
 
-    @Test func aLogFileThatWasMovedIsBegunAnew() throws {
+    @Test func aRotatedLogFileIsReopened() throws {
         let place = try TemporaryDirectory()
         let path = "\(place.path)/node.log"
         let file = open(path, O_WRONLY | O_CREAT | O_APPEND, 0o644)
@@ -112,7 +112,7 @@ import Testing
         logger.log(.info, "two")
         #expect(try logger.reopen() == path)
         logger.log(.info, "three")
-        // Not moved this time.
+        // Reopening also works if the file was not moved.
         #expect(try logger.reopen() == path)
         logger.log(.info, "four")
         func lines(_ name: String) -> [String] {
@@ -121,7 +121,7 @@ import Testing
             }
         }
         #expect(lines("node.log.1") == ["one", "two"] && lines("node.log") == ["three", "four"])
-        // Where there can't be a new one, the old one goes on.
+        // If no new file can be created, logging continues in the old one.
         #expect(rename(path, path + ".2") == 0 && mkdir(path, 0o755) == 0)
         #expect(throws: PosixError.system(operation: "write to \(path)", code: EISDIR)) { try logger.reopen() }
         logger.log(.info, "five")
@@ -129,7 +129,7 @@ import Testing
         #expect(try Logger(node: "node 7", descriptor: -1).reopen() == nil)
     }
 
-    @Test func aLogThatNobodyReadsHoldsNothingUp() throws {
+    @Test func loggingDoesNotBlockOnAFullPipe() throws {
         var ends: [Int32] = [0, 0]
         #expect(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
@@ -171,12 +171,12 @@ import Testing
         var all: [Int] { state.withLock { $0 } }
     }
 
-    @Test func theFirstSignalAsksAndTheSecondEnds() async {
+    @Test func theFirstSignalShutsDownGracefullyAndTheSecondImmediately() async {
         await #expect(processExitsWith: .success) {
             let harness = try Harness(signals: SignalInbox())
             harness.handler.exitsOnShutdown = false
             pthread_kill(pthread_self(), SIGTERM)
-            try harness.turn(until: "the node is asked") { harness.handler.events == ["shutdown"] }
+            try harness.turn(until: "shutdown is requested") { harness.handler.events == ["shutdown"] }
             try harness.turns(3)
             guard harness.server.end == nil else { exit(2) }
             pthread_kill(pthread_self(), SIGINT)
@@ -190,8 +190,8 @@ import Testing
         }
     }
 
-    /// Neither the first nor a later one: the terminal was closed, or a log file was moved.
-    @Test func aHangUpEndsNothing() async {
+    /// SIGHUP means that the terminal was closed or a log file was rotated. Not even a repeated one stops the server.
+    @Test func sighupDoesNotStopTheServer() async {
         await #expect(processExitsWith: .success) {
             let harness = try Harness(signals: SignalInbox())
             for _ in 0..<3 {
@@ -204,7 +204,7 @@ import Testing
         }
     }
 
-    @Test func aShutdownThatHangsIsGivenUp() async {
+    @Test func aShutdownThatHangsTimesOut() async {
         await #expect(processExitsWith: .success) {
             var options = ServerOptions()
             options.shutdownTime = .milliseconds(20)
@@ -215,7 +215,7 @@ import Testing
         }
     }
 
-    @Test func descriptorsAreRaisedAsFarAsAllowed() async {
+    @Test func theDescriptorLimitIsRaisedAsFarAsAllowed() async {
         await #expect(processExitsWith: .success) {
             guard DescriptorBudget.claim(forClients: 10).clients == 10 else { exit(2) }
             var limit = rlimit()
@@ -228,7 +228,7 @@ import Testing
         }
     }
 
-    @Test func theProcessKnowsItself() {
+    @Test func processInformationIsReported() {
         let statistics = DriverStatistics()
         ProcessInformation.update(statistics)
         #expect(statistics.residentBytes > 1 << 20)
