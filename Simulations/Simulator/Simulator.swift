@@ -11,11 +11,12 @@
 // (Chandy-Lamport) snapshot, and its *cut* is the global state that it captures.
 //
 // Where to start reading:
-// - `Simulation` (Run/): one run, with its event queue and loop. `Simulation+Machines` drives a node as `Server` does, and
-//   `Simulation+Phases` has the phases of a run. `Simulation+Faults` and `Simulation+Plots` inject faults. `RunOptions` draws the
-//   configuration.
-// - Machines/ and Network/: disks, clocks and connections.
-// - Clients/: command generation and the client history. Checkers/: the checks.
+// - Run/: `Simulation` creates the components and routes events to them. `World` is the state that they share. `RunOptions`
+//   draws the configuration, and `PhaseController` moves a run through its phases.
+// - Machines/ and Network/: disks, clocks and connections. `NodeDriver` drives a node as `Server` does.
+// - Faults/: `FaultInjector` draws faults. `FaultTriggers` and `ScriptedFaults` time them.
+// - Clients/: `ClientDriver` runs the clients. Workloads/: what each kind of client sends, and what it expects.
+// - Checkers/: the checks. `TurnObserver` calls them after each turn.
 // - Beginnings/: runs that start from another run's state, or from a snapshot of a real cluster.
 // - Explaining/: shrinking a failed run, drawing its timeline and exporting its history.
 // - Scenarios/: short scripted histories with expected output (`ClusterScenario`).

@@ -40,13 +40,13 @@ import Testing
         options.disksRot = false
         let simulation = Simulation(options)
         #expect(simulation.run().violation == nil)
-        let id = try #require(simulation.finalSnapshot.id)
+        let id = try #require(simulation.checkers.snapshots.finalSnapshot.id)
         var files: [String: [UInt8]] = [:]
         var parts: [SnapshotPartFile] = []
-        for machine in simulation.machines {
+        for machine in simulation.world.machines {
             files["node-\(machine.id).part"] = machine.disk.files[SnapshotFile.part(id).name]?.bytes
             if let manifest = machine.disk.files[SnapshotFile.manifest(id).name]?.bytes { files["manifest"] = manifest }
-            parts.append(try simulation.readPart(id, of: machine))
+            parts.append(try simulation.checkers.snapshots.readPart(id, of: machine))
         }
         let manifest = try #require(files["manifest"]).withView { view -> SnapshotManifest? in
             try? SnapshotManifestFile.read(view, file: "manifest").manifest

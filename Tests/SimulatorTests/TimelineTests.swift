@@ -28,6 +28,6 @@ import Testing
     @Test func theClusterThatFailedIsTheOneThatIsDrawn() {
         let trace = ["1.0 s node 1 starts", "    1.5 s node 1 crashes"]
         #expect(picture(trace) == ["       1.5  X   node 1 crashes"])
-        #expect(picture(trace + ["1.1 s " + Simulation.endOfContinuation]) == ["       1.0  o   node 1 starts"])
+        #expect(picture(trace + ["1.1 s " + ContinuationRunner.endOfContinuation]) == ["       1.0  o   node 1 starts"])
     }
 }

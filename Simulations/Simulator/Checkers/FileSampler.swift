@@ -1,19 +1,12 @@
-/// Picks the snapshot parts and state files that the simulator loads to check them. Loading all of them would be too slow.
+/// Picks the state files that the simulator loads to check them. Loading all of them would be too slow.
 struct FileSampler {
     private let stateFilesOneIn: UInt64
-    private var partsStored = 0
     /// For each machine, how many state files its node had written when it was last observed.
     private var stateFilesSeen: [UInt64]
 
     init(machines: Int, stateFilesOneIn: UInt64) {
         self.stateFilesOneIn = stateFilesOneIn
         stateFilesSeen = [UInt64](repeating: 0, count: machines)
-    }
-
-    /// Counts a stored part, and returns whether to load it.
-    mutating func samplesPart() -> Bool {
-        partsStored += 1
-        return partsStored % 8 == 1
     }
 
     /// Returns whether the machine has a new state file that is to be loaded.

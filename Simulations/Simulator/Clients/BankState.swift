@@ -1,4 +1,4 @@
-/// The transaction in progress of a bank client (`Simulation+Bank`).
+/// The transaction in progress of a bank client (`BankWorkload`).
 struct BankState {
     /// What it read from an account after WATCH.
     struct Sight {

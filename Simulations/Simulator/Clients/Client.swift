@@ -36,7 +36,7 @@ final class Client {
         case puts([Int], areNone: Bool)
         /// A blocking command with its timeout (0 for none) and, for a move, the index of its source key.
         case take(milliseconds: Int, sentAt: Instant, source: Int?)
-        /// A step of a bank client (`Simulation+Bank`).
+        /// A step of a bank client (`BankWorkload`).
         case bank(BankStep)
         /// EXEC of the transaction that publishes a message.
         case published(Int)
@@ -46,9 +46,9 @@ final class Client {
         case kept(KeptStep)
         /// A command of a streaming client.
         case streamed(StreamStep)
-        /// A command of an ACL client (`Simulation+Users`).
+        /// A command of an ACL client (`ACLWorkload`).
         case user(UserStep)
-        /// A command of a client that combines features (`Simulation+Jugglers`).
+        /// A command of a client that combines features (`MixedWorkload`).
         case juggling(JugglingStep)
         /// After QUIT, the connection must close without another reply.
         case end
@@ -160,5 +160,22 @@ final class Client {
     func nextToken() -> String {
         tokens += 1
         return "\(tokenPrefix)\(index).\(tokens)"
+    }
+
+    /// Appends a request to `buffer`, and notes which reply to expect.
+    func send(_ words: [String], _ expectation: Expectation, to buffer: ByteBuffer) {
+        send(words.map { Array($0.utf8) }, expectation, to: buffer)
+    }
+
+    /// - Parameter expectation: nil for a command that is answered by messages.
+    func send(_ command: String, _ expectation: Expectation?, to buffer: ByteBuffer) {
+        let words = Array(command.utf8).split(separator: UInt8(ascii: " ")).map(Array.init)
+        if let expectation { send(words, expectation, to: buffer) } else { appendRequest(words, to: buffer) }
+    }
+
+    func send(_ words: [[UInt8]], _ expectation: Expectation, to buffer: ByteBuffer) {
+        appendRequest(words, to: buffer)
+        waiting.append(expectation)
+        if let link, link.use == .waits { link.asked.append(expectation) }
     }
 }

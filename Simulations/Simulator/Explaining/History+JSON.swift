@@ -11,7 +11,8 @@ package enum HistoryForm: String, CaseIterable, Sendable {
 extension Simulation {
     /// What the clients of the modelled keys have sent and seen so far.
     package func historyJSON(_ form: HistoryForm) -> String {
-        switch form {
+        let (history, keys, initial) = (workloads.keys.history, workloads.keys.keys, workloads.keys.initial)
+        return switch form {
         case .commands: history.commandsJSON { keys.name($0) }
         // Skip an inherited ledger: the appends that built it are not in this history.
         case .listAppend: history.listAppendJSON { keys.uses[$0] == .ledger && initial.values[$0] == .absent }

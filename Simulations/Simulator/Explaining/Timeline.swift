@@ -34,7 +34,7 @@ package struct Timeline {
         let words = line.split(separator: " ")
         guard words.count > 3, words[1] == "s" else { return }
         let text = words.dropFirst(2).joined(separator: " ")
-        if text == Simulation.endOfContinuation { inner = [] }
+        if text == ContinuationRunner.endOfContinuation { inner = [] }
         if words[2] == "fault:" { faults += 1 }
         guard words[2] == "node", words.count > 4, let node = Int(words[3]), (1...64).contains(node) else {
             if words[2] == "client" { ofClients = ofClients.suffix(2 * Timeline.eventsMax - 1) + [line] }

@@ -41,7 +41,7 @@ final class Link {
     var capacity: Int
     /// The client has sent QUIT.
     var hasQuit = false
-    /// The ACL users that the client has tried to log in as (`Simulation+Users`).
+    /// The ACL users that the client has tried to log in as (`ACLWorkload`).
     var passes: [Int] = []
     /// Whether the connection has accessed data. Until then, a node in trouble may answer AUTH from its local users
     /// (docs/internals/access.md), and a node without users closes the connection.
@@ -55,7 +55,7 @@ final class Link {
     /// Whether the client blocks on elements, subscribes, or does neither.
     var use = Use.any
 
-    // Parses what the node has sent to a blocking consumer (`Simulation+Work`).
+    // Parses what the node has sent to a blocking consumer (`BlockingWorkload`).
     let departed = ReplyReader()
     /// The commands whose replies the node has not sent yet.
     var asked = RingBuffer<Client.Expectation>()

@@ -78,7 +78,7 @@ package struct RunOptions: Sendable {
     package var producerCount = 0
     package var consumerCount = 0
     package var workPlaces = 2
-    /// Clients that transfer amounts between accounts in transactions (`Simulation+Bank`).
+    /// Clients that transfer amounts between accounts in transactions (`BankWorkload`).
     package var bankerCount = 0
     /// Whether they send more WATCH commands before their transaction.
     var watchesInSteps = false
@@ -92,7 +92,7 @@ package struct RunOptions: Sendable {
     var guestCount = 0
     /// Whether generated commands also run inside transactions and scripts.
     var wrapsDrawn = false
-    /// Clients that combine several features (`Simulation+Jugglers`).
+    /// Clients that combine several features (`MixedWorkload`).
     var jugglerCount = 0
     var hasScripts: Bool { bankerCount > 0 || wrapsDrawn || jugglerCount > 0 }
     /// Whether workers occasionally send QUIT and wait for the connection to close.

@@ -1,175 +1,160 @@
 import Base
 import Consensus
-import DistributedSnapshot
 import Node
-import Storage
 
 /// One run of one seed: a cluster of real `Node`s in a simulated world, with clients, faults and checkers.
 ///
-/// `run` processes one event after another. The extensions in this folder cover machines and turns, checks, the network, clients,
-/// faults and phases.
+/// It creates the components, and `run` routes one event after another to the component that handles it.
 package final class Simulation {
-    package let options: RunOptions
-    /// If set, receives a trace line for each event.
-    package var tracer: ((String) -> Void)?
-
-    var randomness: Randomness
-    var queue = EventQueue<Event>()
-    /// The current simulated time.
-    var time = Instant(nanoseconds: 1_000_000_000)
-    var trace: TraceHash
-    var statistics = RunStatistics()
+    let world: World
+    let network: SimulatedNetwork
+    let connections: ClientConnections
+    let crashes: CrashInjector
+    let workloads: Workloads
+    let checkers: Checkers
+    let nodeDriver: NodeDriver
+    private let clientDriver: ClientDriver
+    private let activeFaults: ActiveFaults
+    private let triggers: FaultTriggers
+    private let injector: FaultInjector
+    private let liveness: LivenessChecker
+    private let phaseController: PhaseController
     /// The number of events in this run, excluding the clusters started from its snapshots.
-    var steps: UInt64 = 0
+    private var steps: UInt64 = 0
     /// The step at which each coverage mark was first reached, in the order of `Situation.takeMet`; nil if no fault could strike
     /// then.
-    package internal(set) var moments: [UInt64?] = []
+    package private(set) var moments: [UInt64?] = []
 
-    // The world.
-    var machines: [Machine] = []
-    var machineRandom = RandomGenerator(seed: 0)
-    var membership: Membership
-    var operatorPlan = OperatorPlan()
-    var links: [Link?] = []
-    var networkRandom: RandomGenerator
-    var partition: Partition
-    /// Multiplies delays between nodes.
-    var networkSlowness: UInt64 = 1
-
-    // Clients and what they saw.
-    var clients: [Client] = []
-    var history = History()
-    var expiries = ExpiryRecord()
-    /// The scan checker, in runs with a scanning client.
-    var scan: ScanRecord?
-    /// The delivery checker, in runs with blocking consumers.
-    var work: WorkRecord?
-    var waitingOrder: WaitingOrder
-    /// The pub/sub checker, in runs with subscribers.
-    var channels: ListeningRecord?
-    /// The ACL users that were created (`Simulation+Users`).
-    var passes: [Pass] = []
-    var oncePops = OncePops()
-    var keys: KeySpace
-    var connectionCount = 0
-
-    // The state that the run starts from; nil for empty disks.
-    let beginning: Beginning?
-    var initial: InitialState
-    /// Called with the initial state once it is known (`openIfDecided`).
-    var atOpening: ((StateReader) -> Void)?
-
-    // Plans the clusters that start from this run's snapshots (`Simulation+Continuations`).
-    var continuations: ContinuationPlanner
-
-    // Faults.
-    var faultRandom: RandomGenerator
-    var hunt: Hunt?
-    var plot: Plot?
-    var armed = ArmedFaults()
-    /// The deposed leader of `FaultKind.exileLeader` and the members that it knows. It stays down until it forms a quorum with
-    /// newer members, or for three seconds.
-    var exile: (machine: Machine, known: [NodeID])?
-    var calm: Calm?
-    /// The furthest ahead that any wall clock ever was, in microseconds.
-    var latestWallOffset: Int64 = 0
-    var sabotageState = SabotageState()
-
-    // Checkers.
-    var elections = ElectionSafety()
-    var committed = CommittedLog()
-    var contents = CommittedContents()
-    var commitTimes = CommitTimes()
-    /// The number of commands that have requested a state file.
-    var savesAsked = 0
-    var digests = StateDigests()
-    var divergence: DivergenceRecord = DivergenceRecord()
-    var cuts: CutOracle
-    var fileSampler: FileSampler
-    var finalSnapshot = FinalSnapshot()
-
-    // Phases.
-    var phases: PhaseTracker
-    var phase: Phase { phases.current }
-    /// Why the run had not settled at the last check, if the logs do not show the reason.
-    var unsettled = ""
+    /// If set, receives a trace line for each event.
+    package var tracer: ((String) -> Void)? {
+        get { world.tracer }
+        set { world.tracer = newValue }
+    }
 
     /// Sets up the run that `options` describe.
     ///
     /// - Parameter beginning: the initial contents of the disks; by default they are empty.
     package init(_ options: RunOptions, from beginning: Beginning? = nil) {
         check(beginning.map { $0.nodeCount == options.nodeCount } ?? true, "a run has the nodes that it begins with")
-        self.options = options
-        self.beginning = beginning
-        randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
-        trace = TraceHash(seed: options.seed)
-        networkRandom = randomness.generator(for: .network)
-        faultRandom = randomness.generator(for: .faults)
-        partition = Partition(machines: options.nodeCount)
-        membership = Membership(configuration: Configuration(voters: (1...options.nodeCount).map { NodeID(UInt32($0)) }))
-        waitingOrder = WaitingOrder(machines: options.machinesMax)
-        keys = KeySpace(registers: options.registerCount, collections: options.collections)
-        initial = InitialState(keys: keys.count, isInherited: beginning != nil)
-        continuations = ContinuationPlanner(
-            random: randomness.generator(for: .snapshots, of: 1), restoresEveryCut: options.planted?.isOfRestoring == true)
-        phases = PhaseTracker(endOfSafety: time + options.duration)
-        cuts = CutOracle(machines: options.machinesMax)
-        fileSampler = FileSampler(machines: options.machinesMax, stateFilesOneIn: options.changesMembers ? 2 : 8)
-        if let beginning { take(beginning) }
-        buildMachines()
-        if !options.isScripted { buildClients() }
+        world = World(options, beginning: beginning)
+        network = SimulatedNetwork(world)
+        activeFaults = ActiveFaults(world)
+        let factory = MachineFactory(world, network: network, activeFaults: activeFaults)
+        let keyWorkload = KeyWorkload(world)
+        let expiry = ExpiryWorkload(world)
+        let generated = GeneratedWorkload(world)
+        let scanning = ScanWorkload(world)
+        let blocking = BlockingWorkload(world)
+        let bank = BankWorkload(world)
+        let pubSub = PubSubWorkload(world)
+        let caching = CachingWorkload(world)
+        let streaming = StreamingWorkload(world)
+        let acl = ACLWorkload(world)
+        connections = ClientConnections(world, network: network, keyWorkload: keyWorkload, pubSub: pubSub)
+        let mixed = MixedWorkload(world, connections: connections)
+        workloads = Workloads(
+            keys: keyWorkload, expiry: expiry, generated: generated, scanning: scanning, blocking: blocking, bank: bank,
+            pubSub: pubSub, caching: caching, streaming: streaming, acl: acl, mixed: mixed)
+        let raftChecker = RaftChecker(world)
+        let divergence = DivergenceChecker(world)
+        crashes = CrashInjector(world, network: network, blocking: blocking)
+        let membershipTracker = MembershipTracker(world, network: network, factory: factory, crashes: crashes)
+        let stateChecker = StateChecker(
+            world, raftChecker: raftChecker, divergence: divergence, membershipTracker: membershipTracker)
+        let budgets = BudgetChecker(world, generated: generated, raftChecker: raftChecker)
+        let whiteBox = WhiteBoxChecker(world, raftChecker: raftChecker, budgets: budgets, membershipTracker: membershipTracker)
+        let continuations = ContinuationRunner(world, keyWorkload: keyWorkload)
+        let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
+        checkers = Checkers(
+            raft: raftChecker, state: stateChecker, divergence: divergence, budgets: budgets, whiteBox: whiteBox,
+            members: membershipTracker, snapshots: snapshots, continuations: continuations)
+        let clusterOperator = ClusterOperator(
+            world, activeFaults: activeFaults, connections: connections, membershipTracker: membershipTracker)
+        triggers = FaultTriggers(
+            world, network: network, activeFaults: activeFaults, crashes: crashes, clusterOperator: clusterOperator,
+            connections: connections)
+        let scriptedFaults = ScriptedFaults(
+            world, network: network, activeFaults: activeFaults, crashes: crashes, raftChecker: raftChecker)
+        let observer = TurnObserver(
+            world, triggers: triggers, scriptedFaults: scriptedFaults, workloads: workloads, checkers: checkers)
+        nodeDriver = NodeDriver(
+            world, network: network, activeFaults: activeFaults, factory: factory, crashes: crashes, triggers: triggers,
+            observer: observer, workloads: workloads, checkers: checkers)
+        liveness = LivenessChecker(
+            world, network: network, activeFaults: activeFaults, nodeDriver: nodeDriver, crashes: crashes,
+            membershipTracker: membershipTracker)
+        injector = FaultInjector(
+            world, network: network, activeFaults: activeFaults, nodeDriver: nodeDriver, crashes: crashes, triggers: triggers,
+            scriptedFaults: scriptedFaults, clusterOperator: clusterOperator, connections: connections, divergence: divergence,
+            membershipTracker: membershipTracker, liveness: liveness)
+        clientDriver = ClientDriver(
+            world, network: network, triggers: triggers, clusterOperator: clusterOperator, connections: connections,
+            workloads: workloads, checkers: checkers)
+        phaseController = PhaseController(
+            world, activeFaults: activeFaults, injector: injector, connections: connections, workloads: workloads,
+            checkers: checkers)
+        factory.buildMachines()
+        if !options.isScripted { clientDriver.buildClients() }
     }
 
     /// Runs the simulation to its end or to the first failed check.
     package func run() -> RunReport {
         var violation: Violation?
-        let began = time
+        let (options, began) = (world.options, world.time)
         do throws(Violation) {
             try begin()
-            while phase != .over { try step() }
-            try checkHistory()
-            try judgeWork()
-            try judgeBank()
-            for machine in machines { try readStateFile(of: machine) }
+            while world.phases.current != .over { try step() }
+            try workloads.keys.checkHistory()
+            try workloads.blocking.judgeWork()
+            try workloads.bank.judgeBank()
+            for machine in world.machines { try checkers.state.readStateFile(of: machine) }
         } catch {
             violation = error
-            note("violation: \(error)")
-            for machine in machines { note(describe(machine)) }
+            world.note("violation: \(error)")
+            for machine in world.machines { world.note(describe(machine)) }
         }
-        for machine in machines { trace.add(machine.disk.trace.value) }
-        statistics.simulatedMicroseconds += (time - began).rawValue / 1000
+        for machine in world.machines { world.trace.add(machine.disk.trace.value) }
+        world.statistics.simulatedMicroseconds += (world.time - began).rawValue / 1000
         let isVaried = steps >= options.fork
         return RunReport(
             seed: options.seed, variant: isVaried ? options.variant : 0, fork: isVaried ? options.fork : 0,
-            nodeCount: options.nodeCount, hash: trace,
-            violation: violation, endedAt: time, statistics: finalStatistics())
+            nodeCount: options.nodeCount, hash: world.trace, violation: violation, endedAt: world.time,
+            statistics: phaseController.finalStatistics())
     }
 
     /// Starts the nodes and schedules the first events.
     func begin() throws(Violation) {
+        let (options, time) = (world.options, world.time)
         if tracer != nil {
-            for option in Mirror(reflecting: options).children { note("option \(option.label ?? ""): \(option.value)") }
+            for option in Mirror(reflecting: options).children { world.note("option \(option.label ?? ""): \(option.value)") }
         }
-        for machine in machines where !machine.isGone { try start(machine) }
-        for client in clients { schedule(client, after: client.random.duration(in: Nanoseconds(0)...options.thinkTime)) }
+        for machine in world.machines where !machine.isGone { try nodeDriver.start(machine) }
+        for client in world.clients {
+            connections.schedule(client, after: client.random.duration(in: Nanoseconds(0)...options.thinkTime))
+        }
         if options.isScripted { return }
-        if !options.faultWeights.isEmpty { queue.schedule(.fault, at: time + options.faultInterval) }
-        if options.hasSlowDisk, machines.count >= 3 { queue.schedule(.diskSlows(machine: 0), at: time + .milliseconds(2_500)) }
-        queue.schedule(.phase, at: phases.endOfSafety)
+        if !options.faultWeights.isEmpty { world.queue.schedule(.fault, at: time + options.faultInterval) }
+        if options.hasSlowDisk, world.machines.count >= 3 {
+            world.queue.schedule(.diskSlows(machine: 0), at: time + .milliseconds(2_500))
+        }
+        world.queue.schedule(.phase, at: world.phases.endOfSafety)
     }
 
     /// Processes the next event.
     func step() throws(Violation) {
-        guard let next = queue.next() else { unreachable("something is always about to happen") }
-        check(next.time >= time, "time does not go back")
-        time = next.time
-        statistics.events += 1
-        trace.add(time.nanoseconds)
-        let continued = continuations.count
-        try happen(next.event)
+        guard let next = world.queue.next() else { unreachable("something is always about to happen") }
+        check(next.time >= world.time, "time does not go back")
+        world.time = next.time
+        world.statistics.events += 1
+        world.trace.add(next.time.nanoseconds)
+        let continued = checkers.continuations.startedCount
+        try route(next.event)
         steps += 1
-        if Simulation.countsCoverage { noteMoments(mayFork: maySpring && continuations.count == continued) }
-        if steps == options.fork, options.variant != 0 { fork() }
+        if Simulation.countsCoverage {
+            let mayFork = activeFaults.maySpring && checkers.continuations.startedCount == continued
+            while moments.count < Situation.count { moments.append(mayFork ? steps : nil) }
+        }
+        if steps == world.options.fork, world.options.variant != 0 { fork() }
     }
 
     /// Only a build with the trait `Simulation` counts coverage marks.
@@ -181,39 +166,49 @@ package final class Simulation {
         #endif
     }
 
-    private func happen(_ event: Event) throws(Violation) {
+    private func route(_ event: Event) throws(Violation) {
         switch event {
-        case .turn(let machine): try turn(machines[machine])
-        case .wake(let machine, let run): wake(machines[machine], run: run)
-        case .disk(let machine, let run, let number): try diskDone(machines[machine], run: run, number: number)
-        case .arrive(let link, let side): try arrive(link, side: side)
-        case .dialled(let from, let run, let to): dialled(from: machines[from], run: run, to: machines[to])
-        case .broken(let link, let side): try noticeEnd(link, side: side)
-        case .reset(let link): if let link = links[link] { reset(link) }
-        case .client(let client, let epoch): try clientTimer(clients[client], epoch: epoch)
-        case .clientDialled(let client, let epoch, let machine):
-            clientDialled(clients[client], epoch: epoch, machine: machines[machine])
-        case .restart(let machine, let run):
-            if calm?.absent.contains(machine) == true { return }
-            if machines[machine].run == run && !machines[machine].isUp && !machines[machine].isGone {
-                try start(machines[machine])
+        case .turn(let index):
+            if try nodeDriver.turn(machine(index)) { try liveness.calmIfDue(afterTurnOf: machine(index)) }
+        case .wake(let index, let run): nodeDriver.wake(machine(index), run: run)
+        case .disk(let index, let run, let number): try nodeDriver.diskDone(machine(index), run: run, number: number)
+        case .restart(let index, let run):
+            if activeFaults.calm?.absent.contains(index) == true { return }
+            if machine(index).run == run && !machine(index).isUp && !machine(index).isGone {
+                try nodeDriver.start(machine(index))
             }
-        case .fault: try strikeNext()
-        case .banish: try banish()
-        case .calm: try continueCalm()
-        case .ambush: if maySpring { try strikeDrawn() }
-        case .heal(let partition): if partition == self.partition.generation { healPartition() }
-        case .diskRecovers(let machine): recoverDisk(machines[machine])
-        case .diskSlows(let machine): slowDown(machines[machine])
-        case .diskHasRoom(let machine): machines[machine].disk.capacity = .max
-        case .networkRecovers: networkSlowness = 1
-        case .readerRecovers(let link): release(link)
-        case .strike(let machine, let run):
-            if case .loss = plot { return }
-            if phase == .safety && calm == nil && machines[machine].run == run { try strikeAtMoment(machines[machine]) }
-        case .sever(let machine, let run): if machines[machine].run == run { try endReign(machines[machine]) }
-        case .phase: try advancePhase()
+        case .arrive(let link, let side): try network.arrive(link, side: side, clientDriver)
+        case .dialled(let from, let run, let to): network.dialled(from: machine(from), run: run, to: machine(to))
+        case .broken(let link, let side): try network.noticeEnd(link, side: side, clientDriver)
+        case .reset(let link): if let link = network.links[link] { network.reset(link) }
+        case .heal(let generation): if generation == network.partition.generation { network.healPartition() }
+        case .networkRecovers: network.slowness = 1
+        case .readerRecovers(let link): network.release(link)
+        case .client(let client, let epoch): try clientDriver.clientTimer(world.clients[client], epoch: epoch)
+        case .clientDialled(let client, let epoch, let index):
+            clientDriver.clientDialled(world.clients[client], epoch: epoch, machine: machine(index))
+        case .fault: try injector.strikeNext()
+        case .ambush: if activeFaults.maySpring { try injector.strikeDrawn() }
+        case .banish: try injector.banish()
+        case .sever(let index, let run): if machine(index).run == run { try injector.endReign(machine(index)) }
+        case .strike(let index, let run): if machine(index).run == run { try triggers.strikeAtMoment(machine(index)) }
+        case .diskSlows(let index): injector.slowDown(machine(index))
+        case .diskRecovers(let index): world.recoverDisk(machine(index))
+        case .diskHasRoom(let index): machine(index).disk.capacity = .max
+        case .calm: try liveness.continueCalm()
+        case .phase: try phaseController.advancePhase()
         }
+    }
+
+    private func machine(_ index: Int) -> Machine { world.machines[index] }
+
+    /// Switches to the variant's random numbers, and injects a fault. A run that has reached a rare coverage mark is worth more
+    /// than a new seed, so `kvsim` replays it up to that step and forks it there.
+    private func fork() {
+        world.note("the run leaves the usual course of its seed")
+        world.switchToVariant()
+        network.reseed()
+        if !world.options.faultWeights.isEmpty { triggers.ambush() }
     }
 
     /// A one-line description of a node's state.
@@ -225,10 +220,5 @@ package final class Simulation {
         text += "applied \(raft.appliedIndex), cached from \(raft.firstCachedIndex)"
         for peer in raft.peers { text += "; \(peer)" }
         return text
-    }
-
-    /// Adds a line to the trace.
-    func note(_ line: @autoclosure () -> String) {
-        if let tracer { tracer("\(seconds(time)) \(line())") }
     }
 }

@@ -50,10 +50,11 @@ package final class ClusterScenario {
             case "connect": connect(arguments, simulation)
             case "run": try run(.milliseconds(UInt64(arguments.first ?? "") ?? 0), simulation)
             case "until": try runUntil(arguments, simulation)
-            case "crash": for machine in machines(arguments, simulation) { try simulation.sever(machine, restartAfter: nil) }
-            case "start": for machine in machines(arguments, simulation) { try simulation.start(machine) }
-            case "isolate": simulation.separate(machines(arguments, simulation).map(\.index))
-            case "heal": simulation.healPartition()
+            case "crash":
+                for machine in machines(arguments, simulation) { try simulation.crashes.sever(machine, restartAfter: nil) }
+            case "start": for machine in machines(arguments, simulation) { try simulation.nodeDriver.start(machine) }
+            case "isolate": simulation.network.separate(machines(arguments, simulation).map(\.index))
+            case "heal": simulation.network.healPartition()
             case "slow": slow(arguments, simulation)
             case "pause": pause(arguments, simulation)
             case "settle": try settle(simulation)
@@ -80,7 +81,7 @@ package final class ClusterScenario {
         }
         let made = Simulation(options)
         names = [:]
-        for machine in made.machines { names["\(machine.id)"] = machine.index }
+        for machine in made.world.machines { names["\(machine.id)"] = machine.index }
         clients = [:]
         shownTerm = .zero
         simulation = made
@@ -90,16 +91,16 @@ package final class ClusterScenario {
     private func machines(_ arguments: [String], _ simulation: Simulation) -> [Machine] {
         arguments.compactMap { name in
             if names[name] == nil { output.append("no node is called \(name)") }
-            return names[name].map { simulation.machines[$0] }
+            return names[name].map { simulation.world.machines[$0] }
         }
     }
 
     private func connect(_ arguments: [String], _ simulation: Simulation) {
         guard arguments.count == 3, let machine = machines([arguments[2]], simulation).first else { return }
-        let client = simulation.addClient(.scripted, isPatient: true)
+        let client = simulation.world.addClient(.scripted, isPatient: true)
         client.isRetired = true
         clients[arguments[0]] = client
-        simulation.connect(client, to: machine.index)
+        simulation.connections.connect(client, to: machine.index)
     }
 
     private func slow(_ arguments: [String], _ simulation: Simulation) {
@@ -109,7 +110,7 @@ package final class ClusterScenario {
 
     private func pause(_ arguments: [String], _ simulation: Simulation) {
         guard arguments.count == 2, let span = UInt64(arguments[1]) else { return }
-        for machine in machines([arguments[0]], simulation) { machine.pausedUntil = simulation.time + .milliseconds(span) }
+        for machine in machines([arguments[0]], simulation) { machine.pausedUntil = simulation.world.time + .milliseconds(span) }
     }
 
     // MARK: time
@@ -117,21 +118,24 @@ package final class ClusterScenario {
     private func elect(_ arguments: [String], _ simulation: Simulation) throws(Violation) {
         let shown = shownTerm
         let isDone = try simulation.advance(by: .milliseconds(10_000)) {
-            guard let leader = simulation.leader(), leader.seen.term > shown, leader.node?.raft.canServe == true else {
+            guard let leader = simulation.world.leader(), leader.seen.term > shown, leader.node?.raft.canServe == true else {
                 return false
             }
             // Nodes that the leader cannot reach need not follow it.
-            return simulation.machines.allSatisfy { machine in
-                guard let raft = machine.node?.raft, !simulation.partition.blocks(from: leader.index, to: machine.index) else {
+            return simulation.world.machines.allSatisfy { machine in
+                guard let raft = machine.node?.raft, !simulation.network.partition.blocks(from: leader.index, to: machine.index)
+                else {
                     return true
                 }
                 return raft.leader == leader.id && raft.term == leader.seen.term
             }
         }
-        guard isDone, let leader = simulation.leader(), let name = arguments.first else { return output.append("nobody leads") }
+        guard isDone, let leader = simulation.world.leader(), let name = arguments.first else {
+            return output.append("nobody leads")
+        }
         shownTerm = leader.seen.term
         names[name] = leader.index
-        let others = simulation.machines.filter { $0 !== leader }
+        let others = simulation.world.machines.filter { $0 !== leader }
         for (other, machine) in zip(arguments.dropFirst(), others) { names[other] = machine.index }
         output.append("\(name) leads")
     }
@@ -160,9 +164,9 @@ package final class ClusterScenario {
 
     private func send(_ name: String, _ words: [String], _ simulation: Simulation) {
         guard let client = clients[name] else { return output.append("nobody is called \(name)") }
-        mark = simulation.machines.compactMap { $0.node?.raft.lastIndex }.max() ?? .zero
+        mark = simulation.world.machines.compactMap { $0.node?.raft.lastIndex }.max() ?? .zero
         client.script.append(words.map { Array($0.utf8) })
-        simulation.sendScripted(client)
+        simulation.connections.sendScripted(client)
     }
 
     /// Shows the replies that clients have received since the last call.
@@ -182,12 +186,12 @@ package final class ClusterScenario {
 
     private func settle(_ simulation: Simulation) throws(Violation) {
         let isDone = try simulation.advance(by: .milliseconds(30_000)) {
-            let logs = simulation.machines.compactMap { $0.node?.raft }
+            let logs = simulation.world.machines.compactMap { $0.node?.raft }
             return logs.allSatisfy { $0.appliedIndex == $0.lastIndex && $0.lastIndex == logs[0].lastIndex }
         }
         show(simulation)
-        let nodes = simulation.machines.compactMap(\.node)
-        try simulation.compareAllLogs()
+        let nodes = simulation.world.machines.compactMap(\.node)
+        try simulation.checkers.raft.compareAllLogs()
         let digests = nodes.map { node in
             let digest = node.machine.digest()
             return [digest.high, digest.low]

@@ -41,30 +41,18 @@ extension RunOptions {
     }
 }
 
-/// The operations that a `ClusterScenario` needs.
+/// The operation that a `ClusterScenario` needs.
 extension Simulation {
     /// Runs until `isDone` returns true, but at most for `span`. Returns the final result of `isDone`.
     func advance(by span: Nanoseconds, until isDone: () -> Bool) throws(Violation) -> Bool {
-        let end = time + span
+        let end = world.time + span
         while !isDone() {
-            guard let next = queue.nextTime, next <= end else {
-                time = end
+            guard let next = world.queue.nextTime, next <= end else {
+                world.time = end
                 return isDone()
             }
             try step()
         }
         return true
-    }
-
-    /// Sends a scripted client's queued commands, if it is connected.
-    func sendScripted(_ client: Client) {
-        guard let link = client.link, !client.script.isEmpty else { return }
-        let buffer = ByteBuffer()
-        for words in client.script {
-            appendRequest(words, to: buffer)
-            client.waiting.append(.scripted)
-        }
-        client.script = []
-        transmit(buffer.view.array, on: link, from: 0)
     }
 }

@@ -1,0 +1,169 @@
+import Base
+import Consensus
+import Database
+import DistributedSnapshot
+import Node
+import Restoring
+import Storage
+
+extension History {
+    /// The operations on `key` that were sent before `end`, with the outcomes known at `known`. All later outcomes become
+    /// unknown, except refusals, which never have an effect.
+    func operations(on key: Int, sentBefore end: UInt64, answeredBefore known: UInt64) -> [Operation] {
+        operations(on: key).filter { $0.invoked <= end }.map { operation in
+            if operation.outcome == .refused || operation.returned.map({ $0 <= known }) ?? false { return operation }
+            var open = operation
+            open.outcome = .unknown
+            open.returned = nil
+            return open
+        }
+    }
+}
+
+/// Checks that snapshots are usable. For some of them, a new cluster is restored or the old one is resumed, and the client
+/// histories before and after are checked together.
+final class ContinuationRunner: Component {
+    private let keyWorkload: KeyWorkload
+    private var planner: ContinuationPlanner
+
+    init(_ world: World, keyWorkload: KeyWorkload) {
+        self.keyWorkload = keyWorkload
+        planner = ContinuationPlanner(
+            random: world.randomness.generator(for: .snapshots, of: 1),
+            restoresEveryCut: world.options.planted?.isOfRestoring == true)
+        super.init(world)
+    }
+
+    /// The trace line that follows a continuation that passed.
+    static let endOfContinuation = "that cluster has kept its promises"
+
+    /// Notes the position in the client history at which a node recorded its state.
+    func noteRecord(_ id: SnapshotID, on machine: Machine) {
+        let isInScript = machine.seen.isInScript || machine.node?.machine.isSuspended == true
+        planner.noteRecord(id, at: keyWorkload.history.mark, isInScript: isInScript)
+    }
+
+    /// Called when a snapshot ends. May start another cluster from it.
+    func continueFrom(_ manifest: SnapshotManifest, readParts: () throws(Violation) -> [SnapshotPartFile]?) throws(Violation) {
+        guard options.continuesFromCuts, manifest.outcome != .aborted else { return }
+        guard planner.drawWhetherToContinue(), let parts = try readParts() else { return }
+        if manifest.missing.isEmpty, hasAllMembers(manifest), planner.drawWhetherToResume(manifest.id) {
+            try runOn(manifest, parts)
+        } else {
+            try restore(manifest, parts)
+        }
+    }
+
+    /// Whether the snapshot has exactly the current members. One that lacks a member of its own log may have no quorum.
+    private func hasAllMembers(_ manifest: SnapshotManifest) -> Bool {
+        let nodes = manifest.parts.map(\.run.node).sorted()
+        return machines.allSatisfy { machine in
+            machine.isGone || machine.node.map { $0.raft.configuration.members == nodes } ?? true
+        }
+    }
+
+    // MARK: restored clusters
+
+    private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
+        let restoration: Restoration
+        do throws(RestorationError) {
+            restoration = try Restoration(manifest, parts, allowsMissing: true, scriptQuota: options.scriptQuota)
+        } catch {
+            throw Violation(.restoration, "nothing can be restored from snapshot \(manifest.id): \(error)")
+        }
+        note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.reach)")
+        if restoration.reach == .minority { return }
+        planner.noteStarted()
+        world.statistics.restored += 1
+        let reader = StateReader(restoration.machine)
+        try judgeCut(manifest, keyValues(reader), "restored through entry \(restoration.index)")
+        var beginningRandom = RandomGenerator(seed: planner.random.next())
+        let nodes = planner.random.choice(of: [1, 2, 3, 5])
+        let beginning = Beginning(restoration, nodes: nodes, random: &beginningRandom)
+        let simulation = Simulation(continuation(nodes: nodes), from: beginning)
+        try run(simulation, "was restored from snapshot \(manifest.id)")
+    }
+
+    /// Checks the restored state against the client history. It must include commands answered before the cut and exclude those
+    /// sent after it; the rest are optional. A strict cut is a point in real time. For other cuts, only the first and last record
+    /// are known.
+    private func judgeCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
+        guard let marks = planner.marks(of: manifest.id) else { unreachable("a cut has records") }
+        for key in 0..<keyWorkload.keys.count {
+            guard let value = values[key] else {
+                throw Violation(
+                    .restoration,
+                    "the restored cluster holds something else at \(String(decoding: keyWorkload.keys.name(key), as: UTF8.self))")
+            }
+            let before = keyWorkload.history.operations(
+                on: key, sentBefore: marks.last, answeredBefore: manifest.isStrict ? marks.last : marks.first)
+            let judge = KeyJudge(
+                name: keyWorkload.keys.name(key), use: keyWorkload.keys.uses[key], initial: keyWorkload.initial.values[key])
+            do throws(Violation) {
+                if try !judge.judge(before, final: value) { world.statistics.undecided += 1 }
+            } catch {
+                throw Violation(.restoration, "snapshot \(manifest.id), \(how): \(error)")
+            }
+        }
+    }
+
+    private func keyValues(_ reader: StateReader) -> [KeyValue?] {
+        (0..<keyWorkload.keys.count).map { reader.value(of: keyWorkload.keys.name($0)) }
+    }
+
+    // MARK: resumed clusters
+
+    private func runOn(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
+        var beginningRandom = RandomGenerator(seed: planner.random.next())
+        let options = continuation(nodes: Int(parts.map(\.part.run.node.rawValue).max() ?? 1))
+        let beginning: Beginning
+        do throws(BeginningError) {
+            beginning = try Beginning(manifest, parts, log: options.log, random: &beginningRandom)
+        } catch {
+            throw Violation(.restoration, "nothing can run on from snapshot \(manifest.id): \(error)")
+        }
+        planner.noteStarted()
+        world.statistics.ranOn += 1
+        let simulation = Simulation(options, from: beginning)
+        var values: [KeyValue?]?
+        simulation.workloads.keys.atOpening = { values = self.keyValues($0) }
+        try run(simulation, "runs on from snapshot \(manifest.id)")
+        guard let values else { throw Violation(.restoration, "what runs on from snapshot \(manifest.id) never began") }
+        try judgeCut(manifest, values, "with its logs decided by seed \(options.seed)")
+    }
+
+    /// The options of a short run with a new seed.
+    private func continuation(nodes: Int) -> RunOptions {
+        var next = RunOptions(seed: planner.random.next() >> 1, nodeCount: nodes, duration: .milliseconds(600))
+        next.registerCount = options.registerCount
+        next.collections = options.collections
+        // The inherited log has entries that let scripts continue for quotas of this size.
+        next.scriptQuota = options.scriptQuota
+        next.clientCount = 3
+        next.generatorCount = 1
+        // No memory limits: workers need their keys, and the other checkers expect no OOM errors.
+        next.evictionPolicies = []
+        next.takesSnapshots = false
+        next.continuesFromCuts = false
+        return next
+    }
+
+    private func run(_ simulation: Simulation, _ what: String) throws(Violation) {
+        note("another cluster \(what), seed \(simulation.world.options.seed)")
+        if let tracer = world.tracer { simulation.tracer = { tracer("    \($0)") } }
+        let report = simulation.run()
+        world.trace.add(report.hash.value)
+        world.statistics.events += report.statistics.events
+        world.statistics.simulatedMicroseconds += report.statistics.simulatedMicroseconds
+        if let violation = report.violation {
+            // With a bug planted in restoring, every resulting failure is attributed to it.
+            throw Violation(
+                options.planted == nil ? violation.kind : .restoration,
+                "a cluster that \(what), seed \(simulation.world.options.seed): \(violation.message)")
+        }
+        note(Self.endOfContinuation)
+    }
+
+    /// How many continuations have started.
+    var startedCount: Int { planner.count }
+}

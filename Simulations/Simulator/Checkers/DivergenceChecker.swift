@@ -1,0 +1,74 @@
+import Base
+import Commands
+import Consensus
+import Database
+import Node
+
+/// Corrupts a replica by inserting a key without a log entry. The key is in a database that no client uses, so only digests can
+/// reveal it. A run ends only when all states are equal again (`isSettled`).
+final class DivergenceChecker: Component {
+    /// The machines that have had a corrupted state. A state file can spread it before the first digest check.
+    private var affected: [NodeID] = []
+    /// The derived state of the first node that reached each applied index.
+    private var derived: [LogIndex: (state: DerivedState, node: NodeID)] = [:]
+
+    private static let strayKey: StaticString = "stray"
+
+    private static let strayDatabase: Int = 15
+
+    func isCorrupted(_ state: StateMachine) -> Bool { state.keyCount(Self.strayDatabase) > 0 }
+
+    func isCorrupted(_ node: Node) -> Bool { isCorrupted(node.machine) }
+
+    /// Corrupts one replica, when all are up and correct.
+    func corruptReplica() {
+        guard options.digestCheckInterval != nil,
+            machines.allSatisfy({ machine in machine.node.map { !isCorrupted($0) && !$0.isResyncing } ?? false })
+        else { return }
+        let machine = world.faultRandom.choice(of: machines)
+        guard machine.node?.machine.corrupt(key: ByteView(Self.strayKey), database: Self.strayDatabase) == true
+        else { return }
+        note("the state of node \(machine.id) is corrupted")
+        world.statistics.corruptions += 1
+        noteAffected(machine)
+    }
+
+    private func noteAffected(_ machine: Machine) {
+        if !affected.contains(machine.id) { affected.append(machine.id) }
+    }
+
+    /// Checks after each turn that every alarm has a cause, and that a correct node is taken out of service only if a majority
+    /// was corrupted.
+    func judgeAlarms(_ machine: Machine, _ node: Node) throws(Violation) {
+        if affected.isEmpty {
+            guard node.hasSeenDigestsDiffer || node.isDiverged else { return }
+            throw Violation(.stateDigest, "node \(machine.id) reports different digests, and no replica was corrupted")
+        }
+        if isCorrupted(node) { noteAffected(machine) }
+        if node.isDiverged, !affected.contains(machine.id), affected.count * 2 < machines.count {
+            throw Violation(.stateDigest, "node \(machine.id) takes itself for diverged, and only others were corrupted")
+        }
+    }
+
+    /// Whether no node waits for a state file, and all or none have the stray key.
+    var replicasAreRepaired: Bool {
+        let nodes = machines.compactMap(\.node)
+        guard let odd = nodes.first(where: { $0.isResyncing || isCorrupted($0) != isCorrupted(nodes[0]) }) else { return true }
+        world.unsettled = odd.isResyncing ? "node \(odd.id) is still resyncing" : "a corrupted replica was not detected"
+        return false
+    }
+
+    /// Applying entries, starting and installing a state file must leave a node with the same derived state.
+    func compareDerivedState(_ machine: Machine, _ node: Node) throws(Violation) {
+        guard let state = node.derivedState else { return }
+        let index = node.machine.appliedIndex
+        guard let known = derived[index] else {
+            derived[index] = (state, machine.id)
+            return
+        }
+        if known.state == state { return }
+        throw Violation(.stateDigest, "at entry \(index) node \(known.node) had \(known.state), node \(machine.id) has \(state)")
+    }
+
+    func wasAffected(_ node: NodeID) -> Bool { affected.contains(node) }
+}

@@ -1,0 +1,98 @@
+import Base
+import Consensus
+import Node
+
+/// Checks Raft's safety properties across nodes: one leader per term, matching logs, and committed entries that never change.
+final class RaftChecker: Component {
+    private(set) var committed = CommittedLog()
+    private var elections = ElectionSafety()
+    private var contents = CommittedContents()
+
+    override init(_ world: World) {
+        if let beginning = world.beginning {
+            committed = CommittedLog(
+                first: beginning.committedFrom, terms: beginning.committedTerms, knownBy: beginning.knownBy, in: beginning.knownIn
+            )
+            for (node, term) in beginning.leaders { _ = try? elections.leads(node, in: term) }
+        }
+        super.init(world)
+    }
+
+    /// Checks a node that has just become leader.
+    func checkElection(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        try demand { () throws(InvariantViolation) in
+            try elections.leads(machine.id, in: raft.term)
+            try committed.leads(machine.id, in: raft.term, log: raft)
+        }
+    }
+
+    /// Checks the entries that a node has committed since it was last observed.
+    func checkCommit(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        try demand { () throws(InvariantViolation) in
+            try committed.commits(
+                machine.id, in: raft.term, after: machine.seen.commitIndex, through: raft.commitIndex, log: raft)
+            // Entries that were applied at startup or came in a state file are not in memory.
+            let first = max(machine.seen.commitIndex.next, raft.firstCachedIndex)
+            if first > raft.commitIndex { return }
+            for entry in raft.entries(from: first, through: raft.commitIndex) ?? [] {
+                try contents.commits(machine.id, entry)
+            }
+        }
+    }
+
+    /// Traces the votes, state files and overwritten entries of this turn. They become the arrows of a `Timeline`.
+    func traceExchanges(_ machine: Machine, _ node: Node, _ raft: Raft) {
+        let state = HardState(term: raft.term, vote: raft.vote)
+        let last = (term: raft.lastTerm, index: raft.lastIndex)
+        defer { machine.seen.traced = (state, last, node.stateFilesInstalled) }
+        guard let before = machine.seen.traced else { return }
+        let source = raft.leader.map { " of node \($0)" } ?? ""
+        if state != before.hardState, let vote = raft.vote, vote != machine.id {
+            note("node \(machine.id) votes for node \(vote) in term \(raft.term)")
+        }
+        if node.stateFilesInstalled > before.installs {
+            note("node \(machine.id) installs a state file\(source) through entry \(raft.baseIndex)")
+        } else if before.last.index > raft.baseIndex, raft.term(at: before.last.index) != before.last.term {
+            note("node \(machine.id) loses entry \(before.last.index) of term \(before.last.term) to the log\(source)")
+        }
+    }
+
+    /// Runs one of the cross-node checkers that `Consensus` provides and also uses in its own tests.
+    private func demand(_ body: () throws(InvariantViolation) -> Void) throws(Violation) {
+        do throws(InvariantViolation) { try body() } catch { throw Violation(error) }
+    }
+
+    func observeProgress(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let seen = machine.seen
+        if raft.term < seen.term {
+            throw Violation(.progress, "node \(machine.id) goes back from term \(seen.term) to \(raft.term)")
+        }
+        machine.seen.term = raft.term
+        if raft.commitIndex < seen.commitIndex {
+            throw Violation(
+                .progress, "node \(machine.id) goes back from commit index \(seen.commitIndex) to \(raft.commitIndex)")
+        }
+        if raft.commitIndex > raft.lastIndex {
+            throw Violation(.progress, "node \(machine.id) has committed \(raft.commitIndex) of \(raft.lastIndex) entries")
+        }
+        if raft.appliedIndex > raft.commitIndex {
+            throw Violation(.progress, "node \(machine.id) has applied \(raft.appliedIndex) and committed \(raft.commitIndex)")
+        }
+    }
+
+    /// Compares a node's uncommitted log with those of all other nodes. `committed` checks the committed part.
+    func compareLogs(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        for other in machines where other !== machine {
+            guard let otherRaft = other.node?.raft else { continue }
+            let known = min(machine.seen.commitIndex, other.seen.commitIndex)
+            try demand { () throws(InvariantViolation) in
+                try LogMatching.compare(raft, of: machine.id, otherRaft, of: other.id, above: known)
+            }
+        }
+    }
+
+    /// Compares all logs.
+    func compareAllLogs() throws(Violation) {
+        for machine in machines { if let node = machine.node { try compareLogs(machine, node.raft) } }
+    }
+}

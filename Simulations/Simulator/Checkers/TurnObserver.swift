@@ -1,0 +1,94 @@
+import Base
+import Consensus
+import Database
+import Node
+
+/// Shows a node to the checkers after each of its turns, and then to the faults that wait for a certain state.
+final class TurnObserver: Component {
+    private let triggers: FaultTriggers
+    private let scriptedFaults: ScriptedFaults
+    private let workloads: Workloads
+    private let checkers: Checkers
+
+    init(_ world: World, triggers: FaultTriggers, scriptedFaults: ScriptedFaults, workloads: Workloads, checkers: Checkers) {
+        self.triggers = triggers
+        self.scriptedFaults = scriptedFaults
+        self.workloads = workloads
+        self.checkers = checkers
+        super.init(world)
+    }
+
+    func observe(_ machine: Machine) throws(Violation) {
+        guard let node = machine.node else { return }
+        #if Mutants
+            if options.planted == .scriptClock { MutantSwitch.nodeClock = machine.clock.now(at: time).wall }
+        #endif
+        if let violation = workloads.blocking.deliveryViolation { throw violation }
+        let raft = node.raft
+        if node.filesWrittenWrong > 0 {
+            throw Violation(
+                .recovery, "node \(machine.id) has written a file that can't be loaded, and its disk has it as it was written")
+        }
+        if options.planted == nil, let broken = RaftInvariants.violation(of: raft) {
+            throw Violation(.progress, "node \(machine.id): \(broken)")
+        }
+        if raft.role != machine.seen.role || raft.term != machine.seen.term {
+            machine.seen.role = raft.role
+            note(
+                "node \(machine.id) is \(raft.role) in term \(raft.term): log through \(raft.lastIndex) of term \(raft.lastTerm), committed \(raft.commitIndex)"
+            )
+        }
+        if world.tracer != nil { checkers.raft.traceExchanges(machine, node, raft) }
+        try checkers.raft.observeProgress(machine, raft)
+        // The white-box checks are off with a planted bug, which is meant to test one of the other checkers.
+        if options.planted == nil { try checkers.whiteBox.observeInside(machine, node, raft) }
+        var leads = raft.role == .leader
+        if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, world.sabotageNow() { leads = true }
+        if leads && machine.seen.ledTerm != raft.term {
+            machine.seen.ledTerm = raft.term
+            try checkers.raft.checkElection(machine, raft)
+            try checkers.members.judgeRemoved(machine, raft)
+            note("node \(machine.id) leads term \(raft.term) with log through \(raft.lastIndex)")
+            try checkers.raft.compareLogs(machine, raft)
+            triggers.noticeLeader(machine)
+        } else if raft.lastTerm != machine.seen.lastTerm {
+            // Logs can diverge only where a term begins, so compare them only when the last term changes.
+            try checkers.raft.compareLogs(machine, raft)
+        }
+        (machine.seen.lastTerm, machine.seen.baseIndex) = (raft.lastTerm, raft.baseIndex)
+        machine.seen.isInScript = node.machine.isSuspended
+        if raft.commitIndex > machine.seen.commitIndex {
+            try checkers.raft.checkCommit(machine, raft)
+            machine.seen.commitIndex = raft.commitIndex
+            checkers.budgets.noteCommit()
+            try checkers.members.observeMembers(machine, raft)
+        }
+        if options.planted == nil { try checkers.divergence.judgeAlarms(machine, node) }
+        if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
+            machine.seen.appliedIndex = node.machine.appliedIndex
+            try checkers.state.observeState(machine, node)
+            if options.planted == nil { try checkers.divergence.compareDerivedState(machine, node) }
+            checkers.members.noteApplied(raft)
+            try workloads.expiry.observeTime(machine, node)
+            if workloads.keys.initial.isUndecided { try workloads.keys.openIfDecided(node) }
+            try workloads.blocking.observeWaiting(machine, node)
+        }
+        noteRemembered(machine, node, isReturning: raft.isReturning)
+        try checkers.state.noticeStateFile(machine, node)
+        triggers.noticeRole(machine, raft, leads: leads)
+        try scriptedFaults.advancePlot(machine)
+    }
+
+    /// Records when a node has finished resyncing.
+    private func noteRemembered(_ machine: Machine, _ node: Node, isReturning: Bool) {
+        if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
+        if isReturning { machine.lacksVote = true } else if machine.lacksVote, node.isWholeOnDisk { machine.lacksVote = false }
+        // A node cannot know what it lost until it has heard from a leader.
+        guard machine.hasForgotten, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
+            node.machine.appliedIndex >= machine.forgotThrough
+        else { return }
+        note("node \(machine.id) has its state back")
+        machine.hasForgotten = false
+        machine.hasLostTail = false
+    }
+}

@@ -1,0 +1,98 @@
+import Base
+
+/// Opens and closes the connections of clients, and sets their timers.
+final class ClientConnections: Component {
+    private let network: SimulatedNetwork
+    private let keyWorkload: KeyWorkload
+    private let pubSub: PubSubWorkload
+
+    init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload, pubSub: PubSubWorkload) {
+        self.network = network
+        self.keyWorkload = keyWorkload
+        self.pubSub = pubSub
+        super.init(world)
+    }
+
+    /// Sets the client's timer and cancels earlier ones.
+    func schedule(_ client: Client, after span: Nanoseconds) {
+        client.epoch += 1
+        // A timed run needs pauses between entries. Otherwise the next entry would hide a reply that waits for a timer.
+        let isLeisurely = options.promptness != nil && phase == .safety
+        let span = isLeisurely ? min(Nanoseconds(span.rawValue * 30), .milliseconds(2_000)) : span
+        world.queue.schedule(.client(client.index, epoch: client.epoch), at: time + span)
+    }
+
+    func connect(_ client: Client, to machine: Int? = nil) {
+        var target = machine ?? client.random.index(below: machines.count)
+        if machine == nil, options.seeksLeader, client.random.chance(7, in: 8), let leader = world.leader() {
+            target = leader.index
+        }
+        if case .auditor(let only) = client.role { target = only }
+        client.isConnecting = true
+        client.epoch += 1
+        let wait = network.drawRoundTrip()
+        world.queue.schedule(.clientDialled(client.index, epoch: client.epoch, machine: target), at: time + wait)
+    }
+
+    /// The client closes its connection.
+    func hangUp(_ client: Client) {
+        guard let link = client.link else { return }
+        link.ends[0] = .gone
+        network.endStream(link, from: 0, loses: client.random.chance(1, in: 2))
+        forget(client)
+        network.forgetIfOver(link)
+        if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
+    }
+
+    /// The client's connection was closed or broke.
+    func lost(_ client: Client, _ link: Link) {
+        guard client.link === link else { return }
+        link.ends[0] = .gone
+        forget(client)
+        if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
+    }
+
+    /// Resets the client's connection state. Unanswered commands may have been executed, or may still be.
+    private func forget(_ client: Client) {
+        while let expectation = client.waiting.popFirst() {
+            switch expectation {
+            case .operation(let number): keyWorkload.end([number], as: .unknown)
+            case .streamed(.increment): client.stream.loose += 1
+            case .together(let numbers): keyWorkload.end(numbers, as: .unknown)
+            default: break
+            }
+        }
+        client.bank.connectionIsLost()
+        pubSub.loseListening(client)
+        client.kept.values.removeAll()
+        client.visit = Visit()
+        client.watched = nil
+        client.link = nil
+        client.epoch += 1
+    }
+
+    /// Makes a client send extra commands now. Their replies are not checked.
+    func interject(_ commands: [[String]], _ client: Client) {
+        guard let link = client.link else { return }
+        let bytes = ByteBuffer()
+        for words in commands {
+            appendRequest(words.map { Array($0.utf8) }, to: bytes)
+            client.waiting.append(.any)
+        }
+        // Cancel its timer, which was set for the next batch and would be mistaken for a reply timeout.
+        client.epoch += 1
+        network.transmit(bytes.view.array, on: link, from: 0)
+    }
+
+    /// Sends a scripted client's queued commands, if it is connected.
+    func sendScripted(_ client: Client) {
+        guard let link = client.link, !client.script.isEmpty else { return }
+        let buffer = ByteBuffer()
+        for words in client.script {
+            appendRequest(words, to: buffer)
+            client.waiting.append(.scripted)
+        }
+        client.script = []
+        network.transmit(buffer.view.array, on: link, from: 0)
+    }
+}

@@ -1,0 +1,97 @@
+import Base
+import Consensus
+
+/// A simulated operator, who requests leadership transfers and membership changes.
+final class ClusterOperator: Component {
+    private let activeFaults: ActiveFaults
+    private let connections: ClientConnections
+    private let membershipTracker: MembershipTracker
+    private var operatorPlan = OperatorPlan()
+
+    init(_ world: World, activeFaults: ActiveFaults, connections: ClientConnections, membershipTracker: MembershipTracker) {
+        self.activeFaults = activeFaults
+        self.connections = connections
+        self.membershipTracker = membershipTracker
+        super.init(world)
+    }
+
+    func sendTransfer(_ client: Client, _ buffer: ByteBuffer) {
+        if let command = operatorPlan.takeMemberCommand() {
+            client.send(command, .any, to: buffer)
+            return
+        }
+        if let heir = operatorPlan.takeTarget() {
+            client.send(["KV.TRANSFER-LEADER", "\(heir)"], .any, to: buffer)
+        } else if client.random.chance(1, in: 2) {
+            client.send(["KV.TRANSFER-LEADER"], .any, to: buffer)
+        } else {
+            client.send(["KV.TRANSFER-LEADER", "\(client.random.choice(of: machines).id)"], .any, to: buffer)
+        }
+    }
+
+    /// - Parameter atOnce: the operator does not wait for the reply to its previous request.
+    func askForTransfer(atOnce: Bool = false) {
+        guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
+        if atOnce { connections.hangUp(client) }
+        if client.link == nil && !client.isConnecting {
+            connections.connect(client, to: (world.leader() ?? world.anyUp())?.index)
+        }
+    }
+
+    /// Transfers leadership repeatedly. A node that lags while leadership moves away and back sees the same leader in a new term,
+    /// and sends stale responses.
+    func relayLeadership() {
+        var others = machines.filter { $0.isUp && $0 !== world.leader() }
+        world.faultRandom.permute(&others)
+        operatorPlan.plan(transfers: 1 + world.faultRandom.index(below: 5))
+        if let leader = world.leader(), others.count >= 2, world.faultRandom.chance(2, in: 3) {
+            operatorPlan.plan(transfers: 1, targets: [leader.id, others[0].id])
+            let lag = world.faultRandom.duration(in: .milliseconds(5)...options.raft.electionTimeoutMin)
+            if world.faultRandom.chance(1, in: 2) {
+                others[1].pausedUntil = max(others[1].pausedUntil, time + lag)
+            } else {
+                others[1].slowLink = (leader.index, lag, min(time + lag, world.phases.endOfSafety))
+            }
+        }
+        askForTransfer()
+    }
+
+    /// Asks the leader to add or remove a node.
+    func changeMembers() {
+        guard options.changesMembers,
+            let client = clients.first(where: { if case .operator = $0.role { true } else { false } }),
+            client.link == nil && !client.isConnecting
+        else { return }
+        let members = membershipTracker.membership.configuration.members.filter { $0 != activeFaults.exile?.machine.id }
+        if members.isEmpty { return }
+        let isRoom = machines.count < options.machinesMax && members.count < 7
+        // While a deposed leader is down (`FaultKind.exileLeader`), replace the members that it knows.
+        let old = members.filter { activeFaults.exile?.known.contains($0) ?? false }
+        if isRoom && (members.count == 1 || old == members || world.faultRandom.chance(1, in: 2)) {
+            operatorPlan.plan(memberCommand: [
+                "KV.MEMBER", "ADD",
+                "machine\(max(membershipTracker.membership.configuration.newestID.rawValue, UInt32(options.nodeCount)) + 1):7100",
+            ])
+        } else {
+            operatorPlan.plan(memberCommand: [
+                "KV.MEMBER", "REMOVE", "\(world.faultRandom.choice(of: old.isEmpty ? members : old))",
+            ])
+        }
+        connections.connect(client, to: (world.leader() ?? machines.first(where: \.isUp))?.index)
+    }
+
+    /// Asks a new leader for a change before it has committed anything. Uses an existing connection, because a new one would wait
+    /// for its login to be confirmed.
+    func rushChange(at machine: Machine) {
+        guard options.rushesChanges, activeFaults.maySpring, activeFaults.exile == nil, world.faultRandom.chance(1, in: 3) else {
+            return
+        }
+        let words = [
+            "KV.MEMBER", "REMOVE", "\(world.faultRandom.choice(of: membershipTracker.membership.configuration.members))",
+        ]
+        if let client = world.workers(at: machine).first(where: \.waiting.isEmpty) { connections.interject([words], client) }
+    }
+
+    /// Requests the next transfer of a series, if there is one.
+    func continueTransfers() { if activeFaults.maySpring, operatorPlan.takeTransfer() { askForTransfer(atOnce: true) } }
+}

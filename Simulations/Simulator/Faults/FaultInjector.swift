@@ -1,0 +1,325 @@
+import Base
+import Consensus
+import Storage
+
+/// Draws and injects the faults of the safety phase, and heals them when it ends.
+final class FaultInjector: Component {
+    private let network: SimulatedNetwork
+    private let activeFaults: ActiveFaults
+    private let nodeDriver: NodeDriver
+    private let crashes: CrashInjector
+    private let triggers: FaultTriggers
+    private let scriptedFaults: ScriptedFaults
+    private let clusterOperator: ClusterOperator
+    private let connections: ClientConnections
+    private let divergence: DivergenceChecker
+    private let membershipTracker: MembershipTracker
+    private let liveness: LivenessChecker
+    /// The furthest ahead that any wall clock ever was, in microseconds.
+    private var latestWallOffset: Int64 = 0
+
+    init(
+        _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, nodeDriver: NodeDriver, crashes: CrashInjector,
+        triggers: FaultTriggers, scriptedFaults: ScriptedFaults, clusterOperator: ClusterOperator, connections: ClientConnections,
+        divergence: DivergenceChecker, membershipTracker: MembershipTracker, liveness: LivenessChecker
+    ) {
+        self.network = network
+        self.activeFaults = activeFaults
+        self.nodeDriver = nodeDriver
+        self.crashes = crashes
+        self.triggers = triggers
+        self.scriptedFaults = scriptedFaults
+        self.clusterOperator = clusterOperator
+        self.connections = connections
+        self.divergence = divergence
+        self.membershipTracker = membershipTracker
+        self.liveness = liveness
+        super.init(world)
+    }
+
+    /// Injects the next fault and schedules the one after it.
+    func strikeNext() throws(Violation) {
+        guard phase == .safety else { return }
+        world.queue.schedule(.fault, at: time + world.faultRandom.exponential(mean: options.faultInterval))
+        // Other faults would disturb a scripted scenario or a liveness phase.
+        if !activeFaults.maySpring { return }
+        if options.lurksOneIn > 0, !activeFaults.armed.isArmed(.logLine), world.faultRandom.chance(1, in: options.lurksOneIn) {
+            activeFaults.armed.arm(.logLine)
+            return
+        }
+        try strikeDrawn()
+    }
+
+    /// Injects one random fault, and any that coincide with it.
+    func strikeDrawn() throws(Violation) {
+        repeat {
+            try inject(drawFault())
+        } while activeFaults.maySpring && options.coincidesOneIn > 0 && world.faultRandom.chance(1, in: options.coincidesOneIn)
+    }
+
+    private func drawFault() -> FaultKind {
+        var draw = world.faultRandom.next(below: options.faultWeights.reduce(0) { $0 + $1.weight })
+        for (kind, weight) in options.faultWeights {
+            if draw < weight { return kind }
+            draw -= weight
+        }
+        unreachable("a draw is below the sum of the weights")
+    }
+
+    private func inject(_ kind: FaultKind) throws(Violation) {
+        if world.statistics.faults >= options.faultsMax { return }
+        world.statistics.faults += 1
+        note("fault: \(kind.rawValue)")
+        switch kind {
+        case .crashNode, .crashLeader, .crashAll, .crashAfterReply, .huntLeaders, .restartLoop, .orderlyRestart:
+            try strikeNodes(kind)
+        case .figure8, .doubleVote, .olderDisk, .lostTail, .forgottenCopy: try scriptedFaults.beginScenario(kind)
+        case .emptyDisk: if let machine = world.anyUp() { try scriptedFaults.emptyDisk(of: machine) }
+        case .splitGroups, .isolateNode, .isolateLeader, .oneWay, .bridge: divide(kind)
+        case .resetLink, .resetNode, .resetClients: resetSome(kind)
+        case .pauseNode: if let machine = world.anyUp() { pause(machine) }
+        case .pauseLeader: if let machine = world.leader() ?? world.anyUp() { pause(machine) }
+        case .wallJump, .drift: disturbClock(kind)
+        case .slowDisk:
+            let machine = world.faultRandom.choice(of: machines)
+            machine.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
+            world.queue.schedule(.diskRecovers(machine: machine.index), at: time + world.faultSpan())
+        case .fullDisk:
+            let machine = world.faultRandom.choice(of: machines)
+            let full = machines.count { $0.disk.capacity != .max && $0 !== machine }
+            // Usually keep full disks a minority, because the cluster refuses writes while too many are full.
+            if full >= (machines.count - 1) / 2 && !world.faultRandom.chance(1, in: 3) { return }
+            machine.disk.capacity = machine.disk.usedBytes
+            world.queue.schedule(.diskHasRoom(machine: machine.index), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+        case .slowNetwork:
+            network.slowness = world.faultRandom.choice(of: [3, 20])
+            world.queue.schedule(.networkRecovers, at: time + world.faultSpan())
+        case .changeMembers: clusterOperator.changeMembers()
+        case .corruptReplica: divergence.corruptReplica()
+        case .stallDisk: stall([world.faultRandom.choice(of: machines)])
+        case .resetAtRead: activeFaults.armed.armReset(afterLogReads: 1 + world.faultRandom.index(below: 4))
+        case .stallAllDisks: stall(machines)
+        case .slowLink, .cutLink: disturbLink(kind)
+        case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
+        case .strandLeader:
+            if options.changesMembers {
+                activeFaults.armed.arm(.uncommittedChange)
+            } else if let machine = world.leader() {
+                triggers.strand(machine)
+            }
+        case .exileLeader: exileLeader()
+        case .strandCandidate:
+            activeFaults.armed.arm(.candidacy)
+            clusterOperator.askForTransfer()
+        case .bareMajority:
+            if world.faultRandom.chance(2, in: 3) { activeFaults.armed.arm(.halfDoneChange) } else { try liveness.beginCalm() }
+        case .tearWrite: world.faultRandom.choice(of: machines).trap = .longWrite
+        case .transferLeadership: clusterOperator.askForTransfer()
+        case .relayLeadership: clusterOperator.relayLeadership()
+        case .slowReader:
+            let client = world.faultRandom.choice(of: clients)
+            // Skip named subscribers: messages that were sent but not read are not resent after a reconnect.
+            guard let link = client.link, client.listenerName == nil else { return }
+            link.pipes[1].isHeld = true
+            world.queue.schedule(.readerRecovers(link: link.number), at: time + world.faultSpan())
+        }
+    }
+
+    private func strikeNodes(_ kind: FaultKind) throws(Violation) {
+        switch kind {
+        case .crashNode: if let machine = world.anyUp() { try crashes.strike(machine) }
+        case .crashLeader: if let machine = world.leader() ?? world.anyUp() { try crashes.strike(machine) }
+        case .crashAll:
+            let mode = world.faultRandom.chance(1, in: 2) ? SimulatedDisk.CrashMode.any : .lost
+            for machine in machines where machine.isUp { try crashes.strike(machine, mode: mode, losesPower: true) }
+        case .crashAfterReply: activeFaults.armed.arm(.reply)
+        case .huntLeaders:
+            let span = Nanoseconds(world.faultSpan().rawValue * 4 + 500_000_000)
+            let grace = Nanoseconds(options.delay.upperBound.rawValue * world.faultRandom.choice(of: [1, 3, 10, 50]))
+            activeFaults.hunt = Hunt(
+                until: time + span, grace: grace, isolates: options.coincidesOneIn > 0 && world.faultRandom.chance(1, in: 2))
+        case .restartLoop:
+            if let machine = world.anyUp() {
+                machine.startsToFail = 1 + world.faultRandom.index(below: 6)
+                try crashes.strike(machine)
+            }
+        default:
+            if let machine = world.anyUp(), !machine.isStopping {
+                machine.isStopping = true
+                world.post(.shutdown, to: machine)
+            }
+        }
+    }
+
+    private func divide(_ kind: FaultKind) {
+        let count = machines.count
+        var fresh = [[Bool]](repeating: [Bool](repeating: false, count: count), count: count)
+        let one = kind == .isolateLeader ? (world.leader() ?? machines[0]).index : world.faultRandom.index(below: count)
+        switch kind {
+        case .splitGroups:
+            let side = (0..<count).map { _ in world.faultRandom.chance(1, in: 2) }
+            for from in 0..<count { for to in 0..<count where side[from] != side[to] { fresh[from][to] = true } }
+        case .isolateNode, .isolateLeader:
+            for other in 0..<count where other != one {
+                fresh[one][other] = true
+                fresh[other][one] = true
+            }
+        case .oneWay:
+            let isDeaf = world.faultRandom.chance(1, in: 2)
+            for other in 0..<count where other != one {
+                if isDeaf { fresh[other][one] = true } else { fresh[one][other] = true }
+            }
+        default:
+            var ring = Array(0..<count)
+            world.faultRandom.permute(&ring)
+            for from in 0..<count {
+                for to in 0..<count where from != to {
+                    let distance = abs(from - to)
+                    let areNeighbours = distance == 1 || (count > 3 && distance == count - 1)
+                    fresh[ring[from]][ring[to]] = !areNeighbours
+                }
+            }
+        }
+        activeFaults.plot = nil
+        network.partition.replace(with: fresh)
+        world.queue.schedule(
+            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+        network.breakSomeBlocked()
+        network.rescheduleArrivals()
+    }
+
+    private func resetSome(_ kind: FaultKind) {
+        let machine = world.faultRandom.index(below: machines.count)
+        let isClient: (Link) -> Bool = { $0.machines[0] == nil }
+        for case let link? in network.links {
+            switch kind {
+            case .resetLink: if !isClient(link) && world.faultRandom.chance(1, in: 3) { network.reset(link) }
+            case .resetNode: if !isClient(link) && link.machines.contains(machine) { network.reset(link) }
+            default: if isClient(link) && world.faultRandom.chance(1, in: 2) { network.reset(link) }
+            }
+        }
+    }
+
+    private func pause(_ machine: Machine) {
+        machine.pausedUntil = max(machine.pausedUntil, time + world.faultSpan())
+    }
+
+    /// From 0.1 ms to 3.3 s, each order of magnitude as often as any other.
+    private func drawLateness() -> Nanoseconds { .microseconds(100 << world.faultRandom.next(below: 16)) }
+
+    private func stall(_ victims: [Machine]) {
+        let stall = drawLateness()
+        let until = time + world.faultSpan() + Nanoseconds(min(stall.rawValue * 8, 3_000_000_000))
+        for machine in victims {
+            note("node \(machine.id) has a disk that stalls for \(stall.rawValue / 1000) µs")
+            machine.disk.stall = stall
+            world.queue.schedule(.diskRecovers(machine: machine.index), at: until)
+        }
+    }
+
+    private func disturbLink(_ kind: FaultKind) {
+        guard machines.count > 1 else { return }
+        // Prefer the leader, which sends most of the important messages.
+        let from =
+            (world.faultRandom.chance(1, in: 3) ? world.leader()?.index : nil) ?? world.faultRandom.index(below: machines.count)
+        let to = (from + 1 + world.faultRandom.index(below: machines.count - 1)) % machines.count
+        let until = time + Nanoseconds(world.faultSpan().rawValue * 2)
+        if kind == .slowLink {
+            machines[from].slowLink = (to, drawLateness(), min(until, world.phases.endOfSafety))
+            return
+        }
+        // Links that are already cut stay cut, so they fail one by one.
+        network.partition.cut(from: from, to: to, bothWays: world.faultRandom.chance(1, in: 2))
+        world.queue.schedule(.heal(partition: network.partition.generation), at: until)
+        network.breakSomeBlocked()
+        network.rescheduleArrivals()
+    }
+
+    private func setTrap(_ kind: FaultKind) {
+        world.faultRandom.choice(of: machines).trap =
+            kind == .crashBetweenEffects
+            ? .effects(world.faultRandom.index(below: 20)) : .diskOperation(world.faultRandom.choice(of: DiskStep.allCases))
+    }
+
+    private func disturbClock(_ kind: FaultKind) {
+        var machine = world.faultRandom.choice(of: machines)
+        if kind == .wallJump {
+            // In every other run, only a minority of the clocks is ever wrong.
+            let wrong = machines.filter(\.clock.wasSet)
+            if options.seed % 2 == 0, (wrong.count + 1) * 2 >= machines.count, let first = wrong.first { machine = first }
+            machine.clock.wasSet = true
+            let bound = world.faultRandom.choice(of: [1_000, 1_000_000, 3_600_000_000] as [UInt64])
+            machine.clock.wallOffset += Int64(world.faultRandom.next(below: 2 * bound)) - Int64(bound)
+            latestWallOffset = max(latestWallOffset, machine.clock.wallOffset)
+        } else {
+            machine.clock.setDrift(Int64(world.faultRandom.next(below: 100_000)) - 50_000, at: time)
+            machine.wakeAt = .never
+            world.scheduleWake(machine)
+        }
+    }
+
+    /// Crashes the scenario's leader and heals the partition.
+    func endReign(_ machine: Machine) throws(Violation) {
+        if phase == .safety { try crashes.sever(machine, restartAfter: .milliseconds(1_500)) }
+        network.healPartition()
+    }
+
+    private func exileLeader() {
+        guard activeFaults.exile == nil, membershipTracker.membership.configuration.voters.count >= 3,
+            let machine = world.leader(), !world.workers(at: machine).isEmpty
+        else { return }
+        activeFaults.exile = (machine, membershipTracker.membership.configuration.members)
+        triggers.strand(machine)
+        world.queue.schedule(.banish, at: time + options.raft.electionTimeoutMin)
+    }
+
+    func banish() throws(Violation) {
+        guard activeFaults.maySpring, let machine = activeFaults.exile?.machine else { return }
+        try crashes.strike(machine, restartAfter: .milliseconds(3_000))
+    }
+
+    /// Slows the disks down one after another, so that the slow one is sometimes the one that the leader relies on.
+    func slowDown(_ machine: Machine) {
+        guard phase == .safety else { return }
+        note("node \(machine.id) has a slow disk")
+        machine.disk.stall = .milliseconds(150)
+        machine.slowUntil = time + .milliseconds(1_000)
+        world.queue.schedule(.diskRecovers(machine: machine.index), at: machine.slowUntil)
+        world.queue.schedule(
+            .diskSlows(machine: (machine.index + 1) % machines.count), at: machine.slowUntil + .milliseconds(200))
+    }
+
+    /// Heals all faults.
+    func heal() throws(Violation) {
+        activeFaults.hunt = nil
+        activeFaults.plot = nil
+        activeFaults.armed.disarm(.reply)
+        network.slowness = 1
+        network.healPartition()
+        if options.planted == .deafNode, machines.count > 1 { network.partition.blockInput(of: machines.count - 1) }
+        // Set all clocks to the latest time that any of them showed. The log's time never goes back, so it would otherwise stand
+        // still until the clocks caught up.
+        let latest = max(latestWallOffset, machines.map(\.clock.wallOffset).max() ?? 0)
+        for machine in machines {
+            machine.clock.wallOffset = latest
+            world.recoverDisk(machine)
+            machine.disk.capacity = .max
+            machine.disk.losesFilesOneIn = 0
+            (machine.disk.speed.lateReadsOneIn, machine.disk.speed.failedReadsOneIn) = (0, 0)
+            machine.startsToFail = 0
+            machine.pausedUntil = time
+            // An event loop that is blocked on an inline write resumes when its disk recovers.
+            machine.busyUntil = min(machine.busyUntil, time)
+            if machine.isUp {
+                world.requestTurn(machine, at: time)
+            } else if machine.refusal == nil && !machine.isGone {
+                try nodeDriver.start(machine)
+            }
+        }
+        for case let link? in network.links where link.machines[0] == nil { network.release(link.number) }
+        for client in clients where client.link == nil && !client.isConnecting {
+            connections.schedule(client, after: .milliseconds(1))
+        }
+        for client in clients { if case .operator = client.role { client.isRetired = true } }
+    }
+}

@@ -1,0 +1,83 @@
+/// The faults that can be injected in the safety phase. Each run draws a subset and their weights.
+package enum FaultKind: String, CaseIterable, Sendable {
+    /// A node's process or machine goes down and comes back after a while.
+    case crashNode, crashLeader
+    /// All machines lose power at once.
+    case crashAll
+    /// Machines lose power at the moment when a client gets its next reply.
+    case crashAfterReply
+    /// For a while, every new leader fails soon after its election. This leads to Figure 8 of the Raft paper.
+    case huntLeaders
+    /// Scripted scenarios (`ScriptedFaults`): Figure 8 of the Raft paper, and a voter that crashes just after voting.
+    case figure8, doubleVote
+    /// A node crashes repeatedly just after starting.
+    case restartLoop
+    /// A node is shut down cleanly and restarted.
+    case orderlyRestart
+    /// The network splits the nodes into groups.
+    case splitGroups
+    case isolateNode, isolateLeader
+    /// One node can only send or only receive.
+    case oneWay
+    /// A ring partition: every node reaches some peers, and no two nodes reach the same set.
+    case bridge
+    /// Connections break and lose data in flight.
+    case resetLink, resetNode, resetClients
+    /// A node is paused and then gets all its input at once.
+    case pauseNode, pauseLeader
+    /// A machine's wall clock jumps.
+    case wallJump
+    /// A machine's clocks run faster or slower than before.
+    case drift
+    case slowDisk, slowNetwork
+    /// A disk fills up. Usually only a minority of the disks is full at a time.
+    case fullDisk
+    /// A machine comes back with an empty disk.
+    case emptyDisk
+    /// Scripted scenarios: a node restarts with an older copy of its disk, or without the acknowledged end of its log.
+    case olderDisk, lostTail
+    /// Scripted scenario: of the two nodes that have a committed entry, one loses it and the other stays down for a while.
+    case forgottenCopy
+    /// An operator transfers leadership.
+    case transferLeadership
+    /// An operator adds a node, or removes one.
+    case changeMembers
+    /// A client does not read its replies for a while.
+    case slowReader
+    /// Every operation of one disk, or of all, takes from 0.1 ms to seconds longer.
+    case stallDisk, stallAllDisks
+    /// Data from one node to one peer is delayed or blocked.
+    case slowLink, cutLink
+    /// A node crashes between two effects of a turn, or at its next disk operation of some kind, before it sees the result.
+    case crashBetweenEffects, crashAtDiskOperation
+    /// A leader's links break soon after it reads its log from disk for a lagging follower.
+    case resetAtRead
+    /// An operator transfers leadership several times in a row, or away and back while a third node lags.
+    case relayLeadership
+    /// Power fails during a long write, and only some of its sectors reach the disk.
+    case tearWrite
+    /// The leader is isolated with a burst of writes or an uncommitted membership change, so its log diverges and grows longer
+    /// than the new leader's.
+    case strandLeader
+    /// The leader is isolated and crashes. After several membership changes it is needed for a quorum again.
+    case exileLeader
+    /// The next candidate is isolated before any peer learns its term.
+    case strandCandidate
+    /// A minority stays down and all other faults heal. The remaining nodes must elect a leader and catch up (`LivenessChecker`).
+    case bareMajority
+    /// An extra key is inserted into one replica's state (`DivergenceChecker`).
+    case corruptReplica
+
+    /// The additional faults of harsh runs (`RunOptions+Harshness`).
+    static let harsh: [FaultKind] = [
+        .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
+        .relayLeadership, .tearWrite, .strandLeader, .strandCandidate, .bareMajority,
+    ]
+
+    /// The faults that lose durable data (`ScriptedFaults`).
+    static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
+    /// The faults that any run may have.
+    static let usual = allCases.filter {
+        !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader && $0 != .corruptReplica
+    }
+}

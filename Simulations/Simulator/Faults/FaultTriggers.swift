@@ -1,0 +1,188 @@
+import Base
+import Consensus
+import Node
+import Storage
+
+/// The point at which a node will crash.
+enum CrashPoint {
+    /// After this many more effects have been executed.
+    case effects(Int)
+    /// At its next disk operation of this kind. Rare kinds are chosen as often as writes.
+    case diskOperation(DiskStep)
+    /// When this operation has completed, before the node learns of it.
+    case diskCompletion(UInt64)
+    /// During its next write that has more than a sector of content.
+    case longWrite
+}
+
+/// The kinds of disk operations.
+enum DiskStep: CaseIterable {
+    case header, frame, longFrame, create, recycle, read, extend, publish
+
+    init(_ action: DiskOperation.Action) {
+        switch action {
+        case .write(_, let offset, let block):
+            self = offset == 0 ? .header : block.buffer.count > SimulatedDisk.blockBytes ? .longFrame : .frame
+        case .create: self = .create
+        case .rename, .remove, .discard: self = .recycle
+        case .read: self = .read
+        case .extend: self = .extend
+        case .publish: self = .publish
+        }
+    }
+}
+
+/// Injects the faults that wait for something to happen: an election, a reply, a log message, an effect or a disk operation.
+final class FaultTriggers: Component {
+    private let network: SimulatedNetwork
+    private let activeFaults: ActiveFaults
+    private let crashes: CrashInjector
+    private let clusterOperator: ClusterOperator
+    private let connections: ClientConnections
+
+    init(
+        _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, crashes: CrashInjector,
+        clusterOperator: ClusterOperator, connections: ClientConnections
+    ) {
+        self.network = network
+        self.activeFaults = activeFaults
+        self.crashes = crashes
+        self.clusterOperator = clusterOperator
+        self.connections = connections
+        super.init(world)
+    }
+
+    /// Cuts the power of all or most machines just after a reply has reached a client.
+    func strikeAtReply() throws(Violation) {
+        guard activeFaults.armed.isArmed(.reply), phase == .safety else { return }
+        activeFaults.armed.disarm(.reply)
+        let isAll = world.faultRandom.chance(2, in: 3)
+        for machine in machines where machine.isUp && (isAll || world.faultRandom.chance(2, in: 3)) {
+            try crashes.strike(machine, mode: .lost, losesPower: true)
+        }
+    }
+
+    /// Called when a node becomes leader.
+    func noticeLeader(_ machine: Machine) {
+        world.statistics.elections += 1
+        clusterOperator.rushChange(at: machine)
+        clusterOperator.continueTransfers()
+        guard phase == .safety, let hunt = activeFaults.hunt else { return }
+        if hunt.until < time {
+            activeFaults.hunt = nil
+            return
+        }
+        let after = Nanoseconds(world.faultRandom.next(below: hunt.grace.rawValue))
+        world.queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
+    }
+
+    /// Crashes or isolates a machine at the time that an earlier fault scheduled.
+    func strikeAtMoment(_ machine: Machine) throws(Violation) {
+        if case .loss = activeFaults.plot { return }
+        guard phase == .safety, activeFaults.calm == nil else { return }
+        guard let hunt = activeFaults.hunt, hunt.isolates, machine === world.leader() else { return try crashes.strike(machine) }
+        network.separate([machine.index])
+        world.queue.schedule(
+            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+    }
+
+    /// A restart loop: the node goes down again soon after its start.
+    func noticeStart(_ machine: Machine) {
+        guard phase == .safety, machine.startsToFail > 0 else { return }
+        machine.startsToFail -= 1
+        let after = world.faultRandom.duration(in: .microseconds(10)...Nanoseconds.milliseconds(60))
+        world.queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
+    }
+
+    /// Triggers `FaultKind.resetAtRead`. Only a leader reads its log for peers, and only while a peer lags behind its entry
+    /// cache.
+    func noticeRead(_ machine: Machine) {
+        guard activeFaults.armed.resetsAtLogRead, activeFaults.maySpring, let raft = machine.node?.raft,
+            raft.peers.contains(where: { $0.recentActive && $0.nextIndex < raft.firstCachedIndex })
+        else { return }
+        if !activeFaults.armed.countLogRead() { return }
+        for link in machine.peerLinks where !link.isOver && world.faultRandom.chance(2, in: 3) {
+            world.queue.schedule(.reset(link: link.number), at: time + network.delay(of: link))
+        }
+    }
+
+    /// Isolates a node for longer than an election takes, and makes one of its clients send a burst of writes.
+    func strand(_ machine: Machine) {
+        activeFaults.armed.disarm(.uncommittedChange, .candidacy)
+        network.separate([machine.index])
+        if options.changesMembers, world.faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
+            // Leave it connected to the non-voters, which cannot give it a quorum.
+            for other in machines where !voters.contains(other.id) {
+                network.partition.reconnect(machine.index, other.index)
+            }
+            network.rescheduleArrivals()
+        }
+        let end = time + options.raft.electionTimeoutMax + Nanoseconds(world.faultSpan().rawValue * 2)
+        world.queue.schedule(.heal(partition: network.partition.generation), at: end)
+        if activeFaults.exile == nil, world.faultRandom.chance(1, in: 4) {
+            // Stall its disk, so it is still writing its diverged entries when the partition heals.
+            machine.disk.stall = .milliseconds(3_000)
+            world.queue.schedule(.diskRecovers(machine: machine.index), at: end + options.raft.electionTimeoutMax)
+        }
+        guard let client = world.workers(at: machine).first else { return }
+        // With fragmented commands or a small proposal window, a long burst would take the whole run.
+        let most = options.limits.entryBytesMax <= 64 ? 150 : 10
+        let count = activeFaults.exile == nil ? 1 + world.faultRandom.index(below: most) : most
+        connections.interject(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
+    }
+
+    /// Called when a node logs a message. May trigger a fault that is waiting for one.
+    func noticeNews() {
+        guard activeFaults.armed.isArmed(.logLine), world.faultRandom.chance(1, in: 3) else { return }
+        activeFaults.armed.disarm(.logLine)
+        ambush()
+    }
+
+    /// Schedules a fault within one network round trip.
+    func ambush() {
+        world.queue.schedule(
+            .ambush, at: time + Nanoseconds(world.faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
+    }
+
+    /// Removes the effects that come after the machine's crash point. Returns false if this turn does not reach that point.
+    func cutShort(_ effects: inout NodeEffects, _ machine: Machine) -> Bool {
+        guard activeFaults.maySpring, effects.exit == nil else { return false }
+        switch machine.trap {
+        case .effects(var left):
+            func keep<Effect>(_ list: inout [Effect]) {
+                let count = list.count
+                list = Array(list.prefix(max(left, 0)))
+                left -= count
+            }
+            keep(&effects.peerOutput)
+            keep(&effects.clientOutput)
+            keep(&effects.disk)
+            machine.trap = .effects(left)
+            return left < 0
+        case .diskOperation(let step):
+            guard let place = effects.disk.firstIndex(where: { DiskStep($0.action) == step }) else { return false }
+            if world.faultRandom.chance(1, in: 2) {
+                machine.trap = .diskCompletion(effects.disk[place].number)
+                return false
+            }
+            effects.disk.removeSubrange((place + 1)...)
+            return true
+        case .longWrite:
+            return effects.disk.contains { operation in
+                guard case .write(_, _, let block) = operation.action else { return false }
+                return block.buffer.view.dropFirst(SimulatedDisk.sectorBytes).rawBuffer.contains { $0 != 0 }
+            }
+        case .diskCompletion, nil: return false
+        }
+    }
+
+    /// Isolates a candidate, or a leader with an uncommitted membership change, if a fault is waiting for one.
+    func noticeRole(_ machine: Machine, _ raft: Raft, leads: Bool) {
+        if activeFaults.armed.isArmed(.uncommittedChange), activeFaults.maySpring, leads,
+            raft.configuration != raft.configuration(at: raft.commitIndex)
+        {
+            strand(machine)
+        }
+        if activeFaults.armed.isArmed(.candidacy), activeFaults.maySpring, raft.role == .candidate { strand(machine) }
+    }
+}

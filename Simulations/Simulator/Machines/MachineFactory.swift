@@ -1,0 +1,103 @@
+import Base
+import Commands
+import Consensus
+import Node
+import Storage
+
+/// Builds machines, and chooses the options and the release that their nodes start with.
+final class MachineFactory: Component {
+    private let network: SimulatedNetwork
+    private let activeFaults: ActiveFaults
+    /// Draws identities and clocks for all machines.
+    private var sharedRandom: RandomGenerator
+
+    init(_ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults) {
+        self.network = network
+        self.activeFaults = activeFaults
+        sharedRandom = world.randomness.generator(for: .machines)
+        super.init(world)
+    }
+
+    func buildMachines() {
+        let clusterID = ClusterID(high: sharedRandom.next(), low: sharedRandom.next())
+        for index in 0..<options.nodeCount {
+            let drawn = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(index + 1)), salt: sharedRandom.next())
+            let machine = buildMachine(index, identity: beginning?.identities[index] ?? drawn)
+            machine.isGone = beginning?.gone.contains(machine.id) ?? false
+        }
+    }
+
+    /// - Parameter identity: nil for a node that joins the others.
+    @discardableResult
+    func buildMachine(_ index: Int, identity given: NodeIdentity?) -> Machine {
+        let identity =
+            given
+            ?? NodeIdentity(
+                clusterID: machines[0].identity.clusterID, nodeID: NodeID(UInt32(index + 1)), salt: sharedRandom.next())
+        let disk = SimulatedDisk(speed: options.disk, random: world.randomness.generator(for: .disk, of: index))
+        activeFaults.setDiskFaults(disk)
+        disk.install(NodeIdentity.fileName, bytes: identity.encode())
+        disk.promises = DiskPromises(of: identity)
+        if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
+        let drift =
+            options.driftMax == 0 ? 0 : Int64(sharedRandom.next(below: 2 * options.driftMax)) - Int64(options.driftMax)
+        // No clock starts earlier than the log's time in the initial state.
+        let epoch = max(SimulatedClock.epoch, beginning?.wall.microseconds ?? 0)
+        var clock = SimulatedClock(
+            origin: sharedRandom.next(below: 1 << 40), base: time, driftPartsPerMillion: drift, epoch: epoch)
+        if options.wallOffsetMax > 0 { clock.wallOffset = Int64(sharedRandom.next(below: options.wallOffsetMax)) }
+        if given == nil { clock.wallOffset = machines[0].clock.wallOffset }
+        let machine = Machine(
+            index: index, identity: identity, disk: disk, clock: clock,
+            random: world.randomness.generator(for: .machines, of: index + 1))
+        world.machines.append(machine)
+        return machine
+    }
+
+    func nodeOptions(_ machine: Machine) -> NodeOptions {
+        let first = machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers
+        let members = first.map { NodeOptions.Member(id: $0, address: "machine\($0):7100") }
+        var result = NodeOptions(
+            id: machine.id, clusterID: machine.identity.clusterID, members: members, commands: .standard,
+            release: machine.isUpgraded ? Self.nextRelease : Self.release)
+        // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
+        let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
+        result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
+        result.raft = options.raft
+        result.raft.id = machine.id
+        result.log = options.log
+        result.limits = options.limits
+        result.absentAfter = options.absentAfter
+        result.cachesWithoutLeader = options.cachesWithoutLeader
+        result.reverseDialTimeout = .milliseconds(1_000)
+        result.scriptSlice = options.scriptSlice
+        result.scriptQuota = options.scriptQuota
+        result.snapshots = options.snapshots
+        result.stateFiles = options.stateFiles
+        result.digestCheckInterval = options.digestCheckInterval
+        return result
+    }
+
+    /// The name is fixed, so that a new release number does not change the trace hash of every seed.
+    private static let release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
+
+    /// A release that executes the log in the same way, and supports one more cluster version.
+    private static let nextRelease = Release(name: "next", semantics: release.semantics + [0])
+
+    /// May upgrade or roll back a node before it starts. A rollback is possible while another node still has the old release.
+    func install(on machine: Machine) {
+        // The snapshot may come from a cluster that already has the newer version.
+        if beginning != nil { machine.isUpgraded = true }
+        if !options.mixesReleases || beginning != nil { return }
+        if machine.index >= options.nodeCount {
+            machine.isUpgraded = true
+        } else if !machine.isUpgraded {
+            machine.isUpgraded = machine.run > 0 && machine.random.chance(1, in: 2)
+        } else if !options.changesMembers, machines.contains(where: { $0 !== machine && !$0.isUpgraded }) {
+            // A peer that has not noticed the end of the last incarnation still considers the node upgraded
+            // (docs/decisions/0052-cluster-versions.md).
+            let isMissed = !network.links.contains { $0?.machines[0] != nil && $0?.machines.contains(machine.index) == true }
+            machine.isUpgraded = !(isMissed && machine.random.chance(1, in: 3))
+        }
+    }
+}

@@ -1,0 +1,472 @@
+import Base
+import Consensus
+import Database
+import Node
+import Storage
+
+/// Starts nodes, runs their turns and executes their effects. This is the simulated counterpart of `Server`.
+final class NodeDriver: Component {
+    private let network: SimulatedNetwork
+    private let activeFaults: ActiveFaults
+    private let factory: MachineFactory
+    private let crashes: CrashInjector
+    private let triggers: FaultTriggers
+    private let observer: TurnObserver
+    private let workloads: Workloads
+    private let checkers: Checkers
+
+    init(
+        _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, factory: MachineFactory, crashes: CrashInjector,
+        triggers: FaultTriggers, observer: TurnObserver, workloads: Workloads, checkers: Checkers
+    ) {
+        self.network = network
+        self.activeFaults = activeFaults
+        self.factory = factory
+        self.crashes = crashes
+        self.triggers = triggers
+        self.observer = observer
+        self.workloads = workloads
+        self.checkers = checkers
+        super.init(world)
+    }
+
+    // MARK: start and stop
+
+    /// Starts the node from what is on the disk.
+    func start(_ machine: Machine) throws(Violation) {
+        check(!machine.isUp, "a machine that is up is not started")
+        factory.install(on: machine)
+        machine.run += 1
+        machine.inbox.removeAll()
+        machine.connections.removeAll()
+        machine.peerLinks.removeAll()
+        machine.openLinks.removeAll()
+        machine.turnAt = nil
+        machine.wakeAt = .never
+        machine.isStopping = false
+        machine.closedForUnknown = 0
+        machine.busyUntil = time
+        machine.pausedUntil = time
+        machine.seen = Machine.Seen()
+        let nodeOptions = factory.nodeOptions(machine)
+        machine.addressed = nodeOptions.members.map(\.id)
+        let now = machine.clock.now(at: time)
+        do throws(StorageError) {
+            let node = try Node(
+                options: nodeOptions, identity: machine.identity, recovering: machine.disk, now: now,
+                entropy: machine.random.next(), into: &machine.effects)
+            checkers.snapshots.attach(node, on: machine)
+            if let beginning, machine.run == 1 {
+                node.framesToSendFirst = beginning.frames.filter { $0.from == machine.id }.map { ($0.to, $0.type, $0.payload) }
+            }
+            machine.node = node
+            if options.planted == nil { node.readsServed = [] }
+        } catch {
+            machine.effects.removeAll()
+            try refuse(machine, error)
+            return
+        }
+        note("node \(machine.id) starts")
+        if options.planted == nil { try checkers.whiteBox.judgeStart(machine) }
+        triggers.noticeStart(machine)
+        try carryOut(machine)
+        guard machine.isUp else { return }
+        try observer.observe(machine)
+        if !machine.inbox.isEmpty { world.requestTurn(machine, at: time) }
+        world.scheduleWake(machine)
+    }
+
+    /// A node may refuse to start only if its disk is damaged.
+    private func refuse(_ machine: Machine, _ error: StorageError) throws(Violation) {
+        note("node \(machine.id) refuses to start: \(error)")
+        // The lost tail may have held the record that the log's beginning was compacted.
+        if machine.hasLostTail { machine.isSpoiled = true }
+        if !machine.isSpoiled {
+            throw Violation(.recovery, "node \(machine.id) does not start after a crash: \(error)")
+        }
+        machine.refusal = error
+        world.statistics.refusedStarts += 1
+    }
+
+    // MARK: turns
+
+    /// Runs a node's turn. Returns false if the turn was not due, or the node went down in it.
+    func turn(_ machine: Machine) throws(Violation) -> Bool {
+        guard machine.turnAt == time else { return false }
+        machine.turnAt = nil
+        guard let node = machine.node else { return false }
+        let free = max(machine.busyUntil, machine.pausedUntil)
+        if free > time {
+            world.requestTurn(machine, at: free)
+            return false
+        }
+        world.statistics.turns += 1
+        let now = machine.clock.now(at: time)
+        var inputs: [Machine.Input] = []
+        swap(&inputs, &machine.inbox)
+        if inputs.count > 2, options.coincidesOneIn > 0, machine.random.chance(1, in: 3) { interleave(&inputs, machine) }
+        try noteRestlessness(machine, hasInput: !inputs.isEmpty)
+        // Sometimes a turn ends before it has handled all available input.
+        machine.inside.noteTurn(at: now.instant, committed: checkers.raft.committed.lastIndex)
+        let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
+        wakeSpuriously(machine)
+        tellRoom(machine, node, now)
+        // If so, output to blocked clients and subscribers may be a direct reply, not the result of a committed entry.
+        let isAsked =
+            options.promptness != nil
+            && inputs.contains { if case .bytes(let link, _, _) = $0 { link.use != .any } else { false } }
+        for input in inputs.prefix(limit) { try take(input, machine, node, now) }
+        if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
+        if !machine.inbox.isEmpty { inputs += machine.inbox }
+        machine.inbox = consume inputs
+        node.handle(.turnEnded, now: now, into: &machine.effects)
+        try checkers.snapshots.observeChannels(machine)
+        if !isAsked { try checkers.budgets.judgeNews(at: machine, node) }
+        machine.busyUntil = time + machine.random.duration(in: options.turn)
+        try carryOut(machine)
+        guard machine.isUp else { return false }
+        try observer.observe(machine)
+        if !machine.inbox.isEmpty { world.requestTurn(machine, at: time) }
+        world.scheduleWake(machine)
+        return machine.isUp
+    }
+
+    /// Reorders the input that arrived while the node was busy. Input from the same socket or disk keeps its order.
+    private func interleave(_ inputs: inout [Machine.Input], _ machine: Machine) {
+        var sources: [(source: Int, inputs: [Machine.Input])] = []
+        for input in inputs {
+            let source = input.source(on: machine)
+            if let place = sources.firstIndex(where: { $0.source == source }) {
+                sources[place].inputs.append(input)
+            } else {
+                sources.append((source, [input]))
+            }
+        }
+        machine.random.permute(&sources)
+        inputs = sources.flatMap(\.inputs)
+    }
+
+    /// Periodically reports free disk space and memory to the node, as `Server` does.
+    private func tellRoom(_ machine: Machine, _ node: Node, _ now: Now) {
+        if time < machine.roomToldAt { return }
+        machine.roomToldAt = time + .milliseconds(250)
+        let disk = machine.disk
+        let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
+        node.handle(.diskRoom(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
+        reportMemory(machine, node, now)
+    }
+
+    private func take(_ input: Machine.Input, _ machine: Machine, _ node: Node, _ now: Now) throws(Violation) {
+        switch input {
+        case .clientOpened(let link):
+            machine.connections.append(link)
+            let id = ConnectionID(UInt64(machine.connections.count))
+            link.ends[1] = .server(machine: machine.index, run: machine.run, id: id)
+            let address = "client:\(link.number)"
+            node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
+            // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
+            if (options.planted != nil || options.faultWeights.isEmpty) && options.guestCount == 0 { node.confirmUsers(for: id) }
+        case .peerDialled(let link, let peer):
+            let id = adopt(link, side: 0, machine)
+            node.handle(.peerDialled(id, to: peer), now: now, into: &machine.effects)
+        case .peerAccepted(let link):
+            let id = adopt(link, side: 1, machine)
+            node.handle(.peerAccepted(id, address: "machine:\(link.number)"), now: now, into: &machine.effects)
+        case .peerDialFailed(let peer, let reason):
+            node.handle(.peerDialFailed(to: peer, reason: reason), now: now, into: &machine.effects)
+        case .bytes(let link, let side, let bytes):
+            takeBytes(link, side: side, bytes, machine, node, now)
+        case .closed(let link, let side):
+            let end = link.ends[side]
+            link.ends[side] = .gone
+            switch end {
+            case .server(_, _, let id): node.handle(.clientClosed(id), now: now, into: &machine.effects)
+            case .peer(_, _, let id): node.handle(.peerClosed(id), now: now, into: &machine.effects)
+            case .client, .gone: break
+            }
+            network.forgetIfOver(link)
+        case .closedByItself(let id): node.handle(.peerClosed(id), now: now, into: &machine.effects)
+        case .diskDone(let number): node.handle(.diskCompleted(number: number), now: now, into: &machine.effects)
+        case .diskRefused(let number, let reason):
+            node.handle(.diskRefused(number: number, reason: reason), now: now, into: &machine.effects)
+        case .diskRead(let number, let bytes):
+            bytes.withView { node.handle(.diskRead(number: number, $0), now: now, into: &machine.effects) }
+        case .writable(let link, let side): flush(link, side: side, machine)
+        case .outputLeft(let link):
+            if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputLeft(id), now: now, into: &machine.effects) }
+        case .shutdown: node.handle(.shutdownRequested, now: now, into: &machine.effects)
+        }
+    }
+
+    private func adopt(_ link: Link, side: Int, _ machine: Machine) -> PeerLinkID {
+        machine.peerLinks.append(link)
+        let id = PeerLinkID(UInt64(machine.peerLinks.count))
+        link.ends[side] = .peer(machine: machine.index, run: machine.run, id: id)
+        return id
+    }
+
+    /// Passes bytes to the node, in one or several chunks.
+    private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
+        network.received(link, side: 1 - side, bytes.count)
+        if let peer = link.machines[1 - side] { machine.inside.heardAt[peer] = now.instant }
+        world.trace.add(UInt64(link.number))
+        bytes.withView { view in
+            world.trace.add(view)
+            var start = 0
+            while start < view.count {
+                let left = view.count - start
+                let isCut = left > 1 && machine.random.chance(1, in: options.piecesOneIn)
+                let count = isCut ? 1 + machine.random.index(below: left - 1) : left
+                switch link.ends[side] {
+                case .server(_, _, let id):
+                    node.handle(.clientBytes(id, view.slice(start, count)), now: now, into: &machine.effects)
+                case .peer(_, _, let id):
+                    node.handle(.peerBytes(id, view.slice(start, count)), now: now, into: &machine.effects)
+                case .client, .gone: return
+                }
+                start += count
+            }
+        }
+    }
+
+    // MARK: deadlines
+
+    /// Detects busy looping: a node whose deadline has always just expired would waste a real CPU.
+    private func noteRestlessness(_ machine: Machine, hasInput: Bool) throws(Violation) {
+        machine.restlessTurns = hasInput ? 0 : machine.restlessTurns + 1
+        // A node that encodes its state a few bytes at a time legitimately needs many turns.
+        let most = options.stateFiles.idleTurnBytes < 1_000 ? 20_000 : 2_000
+        if machine.restlessTurns > most, machine.disk.isBusy == false {
+            let span = time - machine.restlessSince
+            if span < .milliseconds(UInt64(most / 4)) {
+                let now = machine.clock.now(at: time).instant.nanoseconds
+                let deadline = machine.node?.nextDeadline.nanoseconds ?? 0
+                let raft = machine.node?.raft.nextDeadline.nanoseconds ?? 0
+                throw Violation(
+                    .driverContract,
+                    "node \(machine.id) took \(most) turns in \(span.rawValue / 1000) µs without input: at \(now) its deadline is \(deadline), that of Raft "
+                        + "\(raft)")
+            }
+            machine.restlessTurns = 0
+        }
+        if machine.restlessTurns == 0 { machine.restlessSince = time }
+    }
+
+    func wake(_ machine: Machine, run: UInt64) {
+        guard machine.run == run, machine.wakeAt == time, let node = machine.node else { return }
+        machine.wakeAt = .never
+        if node.nextDeadline <= machine.clock.now(at: time).instant {
+            world.requestTurn(machine, at: time)
+        } else {
+            world.scheduleWake(machine)
+        }
+    }
+
+    // MARK: effects
+
+    /// Executes the node's effects in the order that the driver contract requires.
+    private func carryOut(_ machine: Machine) throws(Violation) {
+        var effects = NodeEffects()
+        swap(&effects, &machine.effects)
+        for line in effects.log { note("node \(machine.id) says: \(line.message)") }
+        if !effects.log.isEmpty { triggers.noticeNews() }
+        let goesDown = machine.trap != nil && triggers.cutShort(&effects, machine)
+        for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
+        for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }
+        for (id, place) in effects.awaitOutput { awaitOutput(machine.connections[Int(id.rawValue) - 1], through: place, machine) }
+        for operation in effects.disk where machine.isUp { try submit(operation, machine) }
+        guard machine.isUp else { return }
+        if goesDown {
+            try observer.observe(machine)
+            if case .longWrite = machine.trap { return try crashes.strike(machine, mode: .sectors, losesPower: true) }
+            return try crashes.strike(machine)
+        }
+        for (id, afterOutput) in effects.closeClients {
+            try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
+        }
+        // Catch up with the node's count, so that connections closed for two reasons cannot excuse later closes. An open strict
+        // snapshot may still delay some closes.
+        if let node = machine.node, node.openSnapshots.isEmpty, !effects.closeClients.isEmpty {
+            machine.closedForUnknown = node.clientsClosedForUnknown
+        }
+        for id in effects.closePeers { network.close(machine.peerLinks[Int(id.rawValue) - 1], by: machine) }
+        for (peer, _) in effects.addresses where !machine.addressed.contains(peer) { machine.addressed.append(peer) }
+        for peer in effects.dial { network.dial(from: machine, to: peer) }
+        for (id, enabled) in effects.reading { network.setReading(machine.connections[Int(id.rawValue) - 1], enabled: enabled) }
+        let exit = effects.exit
+        effects.removeAll()
+        swap(&effects, &machine.effects)
+        if let exit { try ended(machine, exit) }
+        if options.planted == .dropConnection, let link = machine.connections.last, !link.ends[1].isGone, world.sabotageNow() {
+            try closeByServer(link, machine, afterOutput: false)
+        }
+    }
+
+    /// The process has exited by itself.
+    private func ended(_ machine: Machine, _ code: Int32) throws(Violation) {
+        note("node \(machine.id) exits with \(code)")
+        let isRenumbered = machine.hasForgotten && machine.node?.endsForNewRun == true
+        // The disk was too full even to record the new incarnation.
+        let lacksRoom = code == Node.diskFailed && machine.lackedRoomIn == machine.run
+        if code != 0 && !machine.isSpoiled && !isRenumbered && !lacksRoom {
+            throw Violation(.recovery, "node \(machine.id) gives up on a disk that is whole")
+        }
+        if code == 0 && checkers.members.wasRemoved(machine) {
+            machine.isGone = true
+            return try crashes.crash(machine, mode: .any, losesPower: false)
+        }
+        if code == 0 && !machine.isStopping { throw Violation(.driverContract, "node \(machine.id) stops unasked") }
+        try crashes.crash(machine, mode: .any, losesPower: false)
+        if code == 0 || isRenumbered || lacksRoom {
+            world.scheduleRestart(machine, after: world.faultRandom.exponential(mean: options.faultDuration))
+        }
+    }
+
+    private func submit(_ operation: DiskOperation, _ machine: Machine) throws(Violation) {
+        var operation = operation
+        if options.planted == .strayWrite, case .write(_, let offset, let block) = operation.action, operation.number > 40 {
+            operation.action = .write(name: FileName("stray"), offset: offset, block: block)
+        }
+        switch try machine.disk.submit(operation, at: time) {
+        case .completes(let at):
+            if case .read(let name, let offset, let count) = operation.action {
+                note("node \(machine.id) reads \(count) bytes of \(name) at \(offset)")
+                triggers.noticeRead(machine)
+            }
+            if options.writesInline, case .write = operation.action { machine.busyUntil = max(machine.busyUntil, at) }
+            world.queue.schedule(.disk(machine: machine.index, run: machine.run, number: operation.number), at: at)
+        case .full:
+            note("the disk of node \(machine.id) is full")
+            machine.lackedRoomIn = machine.run
+            machine.inbox.append(.diskRefused(number: operation.number, reason: SimulatedDisk.lackOfRoom))
+            world.requestTurn(machine, at: time)
+        }
+    }
+
+    func diskDone(_ machine: Machine, run: UInt64, number: UInt64) throws(Violation) {
+        // An operation that was rescheduled when its disk recovered has two completion events.
+        guard machine.run == run, machine.isUp, machine.disk.isDue(number: number, at: time) else { return }
+        if case .diskCompletion(number) = machine.trap, activeFaults.maySpring {
+            _ = try machine.disk.complete(number: number)
+            return try crashes.strike(machine)
+        }
+        switch try machine.disk.complete(number: number) {
+        case .done(let number):
+            if options.writesInline {
+                machine.inbox.insert(.diskDone(number: number), at: 0)
+            } else {
+                machine.inbox.append(.diskDone(number: number))
+            }
+        case .refused(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.lackOfRoom))
+        case .unreadable(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.readError))
+        case .read(let number, let bytes): machine.inbox.append(.diskRead(number: number, bytes))
+        }
+        world.requestTurn(machine, at: time)
+    }
+
+    /// Reports available memory to a node, as `Server` does. Nodes differ, and all have plenty once the faults have healed.
+    private func reportMemory(_ machine: Machine, _ node: Node, _ now: Now) {
+        if options.evictionPolicies.isEmpty { return }
+        let percent: Int = phase == .safety ? machine.random.choice(of: [110, 140, 200, 100_000, 100_000]) : 100_000
+        var sample = MemorySample()
+        sample.privateFreeBytes = node.machine.usedMemory / 100 * percent
+        node.handle(.memory(sample), now: now, into: &machine.effects)
+    }
+
+    // MARK: sockets
+
+    /// Sends as much of a node's output for a connection as the stream accepts.
+    private func flush(_ link: Link, _ machine: Machine) {
+        for side in 0...1 where link.ends[side].machine == machine.index && link.machines[side] == machine.index {
+            flush(link, side: side, machine)
+        }
+    }
+
+    private func flush(_ link: Link, side: Int, _ machine: Machine) {
+        let buffer: ByteBuffer?
+        switch link.ends[side] {
+        case .server(_, _, let id): buffer = machine.node?.output(of: id)
+        case .peer(_, _, let id): buffer = machine.node?.output(of: id)
+        case .client, .gone: buffer = nil
+        }
+        guard let buffer, !buffer.isEmpty else { return finishClosing(link, machine) }
+        var room = link.capacity - link.pipes[side].inFlight
+        if room <= 0 { return }
+        // A socket may accept less than it has space for. It is then writable again at once.
+        let isPartial = machine.random.chance(1, in: 32)
+        if isPartial { room = 1 + machine.random.index(below: room) }
+        let count = min(room, buffer.count)
+        let bytes = buffer.view.slice(0, count).array
+        buffer.consume(count)
+        checkers.snapshots.noteDeparture(link, side: side)
+        if link.use == .waits && side == 1 { workloads.blocking.noteGiven(bytes, on: link) }
+        network.transmit(bytes, on: link, from: side)
+        // Data for a client that has disconnected takes no buffer space.
+        let isDropped = link.machines[0] == nil && link.ends[0].isGone
+        if (isPartial || isDropped) && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
+        if link.awaitedPlace != nil { tellIfLeft(link, buffer, machine) }
+        finishClosing(link, machine)
+    }
+
+    /// Notifies the node once a client's output has been sent up to the offset `place`, which may be immediately.
+    private func awaitOutput(_ link: Link, through place: Int, _ machine: Machine) {
+        guard case .server(_, _, let id) = link.ends[1], let buffer = machine.node?.output(of: id) else { return }
+        link.awaitedPlace = place
+        tellIfLeft(link, buffer, machine)
+    }
+
+    private func tellIfLeft(_ link: Link, _ buffer: ByteBuffer, _ machine: Machine) {
+        guard let place = link.awaitedPlace, buffer.isEmpty || buffer.passed >= place else { return }
+        link.awaitedPlace = nil
+        world.post(.outputLeft(link), to: machine)
+    }
+
+    /// Closes a client connection at the node's request, and checks that the node had a reason.
+    private func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
+        if link.ends[1].isGone { return }
+        if !(link.hasQuit && afterOutput) && !machine.isStopping && !checkers.members.wasRemoved(machine)
+            && !isMeant(link, machine)
+        {
+            guard machine.closedForUnknown < machine.node?.clientsClosedForUnknown ?? 0 else {
+                throw Violation(
+                    .droppedConnection,
+                    "node \(machine.id) closes connection \(link.number), whose client did nothing to deserve it")
+            }
+            machine.closedForUnknown += 1
+        }
+        link.closesAfterOutput = true
+        if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }
+    }
+
+    /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
+    /// missed messages or its node is out of service, or the client's user was deleted.
+    private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
+        if case .client(let index) = link.ends[0], case .juggler = clients[index].role { return !clients[index].waiting.isEmpty }
+        return switch link.use {
+        case .waits: !link.asked.isEmpty
+        case .listens: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
+        case .any: workloads.acl.mayBeClosed(link)
+        }
+    }
+
+    /// Completes a deferred close once the remaining output has been sent.
+    private func finishClosing(_ link: Link, _ machine: Machine) {
+        guard link.closesAfterOutput, case .server(_, _, let id) = link.ends[1] else { return }
+        if let buffer = machine.node?.output(of: id), !buffer.isEmpty { return }
+        closeNow(link, machine)
+    }
+
+    private func closeNow(_ link: Link, _ machine: Machine) {
+        guard case .server = link.ends[1] else { return }
+        network.endStream(link, from: 1, loses: false)
+        // The node is notified of every close, including its own.
+        machine.inbox.append(.closed(link, side: 1))
+        world.requestTurn(machine, at: time)
+    }
+
+    /// Occasionally flushes a client connection although the node has announced no output for it.
+    private func wakeSpuriously(_ machine: Machine) {
+        guard options.wakesSpuriously, !machine.connections.isEmpty, machine.random.chance(1, in: 8) else { return }
+        flush(machine.random.choice(of: machine.connections), side: 1, machine)
+    }
+}

@@ -1,0 +1,145 @@
+import Base
+import Consensus
+import Database
+import DistributedSnapshot
+import Node
+
+/// Moves a run through its phases, from fault injection to the final checks.
+final class PhaseController: Component {
+    private let activeFaults: ActiveFaults
+    private let injector: FaultInjector
+    private let connections: ClientConnections
+    private let workloads: Workloads
+    private let checkers: Checkers
+
+    init(
+        _ world: World, activeFaults: ActiveFaults, injector: FaultInjector, connections: ClientConnections, workloads: Workloads,
+        checkers: Checkers
+    ) {
+        self.activeFaults = activeFaults
+        self.injector = injector
+        self.connections = connections
+        self.workloads = workloads
+        self.checkers = checkers
+        super.init(world)
+    }
+
+    private static let lookEvery = Nanoseconds.milliseconds(20)
+
+    func advancePhase() throws(Violation) {
+        switch phase {
+        case .safety:
+            if activeFaults.calm != nil { return world.queue.schedule(.phase, at: time + Self.lookEvery) }
+            try injector.heal()
+            enter(.answering)
+            for client in clients { client.putsBefore = workloads.blocking.pushCount }
+        case .answering:
+            if clients.allSatisfy(\.isRetired) { enter(.silent) }
+            // A client without a timeout may be waiting at a removed node that cannot learn of its removal.
+            if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
+                try checkers.members.endStrays()
+            }
+            try workloads.blocking.lookForForgotten()
+        case .silent:
+            try checkers.members.endStrays()
+            // A node that was asked to stop just before the healing may still be stopping or restarting.
+            if time >= workloads.expiry.expiries.lastEnd + expirySlack && checkers.members.everybodyIsBack {
+                for machine in machines where machine.isUp {
+                    connections.connect(world.addClient(.auditor(machine: machine.index), isPatient: true))
+                }
+                checkers.snapshots.askForLastSnapshot()
+                enter(.auditing)
+            }
+        case .auditing: if clients.allSatisfy(\.isRetired) { enter(.settling) }
+        case .settling: if try isSettled() { world.phases.enter(.over, at: time) }
+        case .over: break
+        }
+        if phase == .over { return }
+        if isStuck { throw overdue() }
+        world.queue.schedule(.phase, at: time + Self.lookEvery)
+    }
+
+    private func enter(_ next: Phase) {
+        note("phase: \(next)")
+        world.phases.enter(next, at: time)
+    }
+
+    /// A margin for expiry. Wall clocks agree after the healing, but differed before it.
+    private var expirySlack: Nanoseconds { .milliseconds(200) }
+
+    /// Whether the run is deadlocked or livelocked. A lagging node may take long to catch up with tiny batches and slow disks, so
+    /// the main bound is on the time without any progress.
+    private var isStuck: Bool {
+        let applied = machines.reduce(UInt64(workloads.keys.history.answered)) { $0 + $1.seen.appliedIndex.rawValue }
+        world.phases.note(progress: applied, at: time)
+        return world.phases.hasStalled(for: options.stallBound, at: time) || world.phases.hasLasted(options.phaseBound, at: time)
+    }
+
+    /// Whether all nodes have applied the same log and have nothing left to do.
+    private func isSettled() throws(Violation) -> Bool {
+        let nodes = machines.compactMap(\.node)
+        guard let first = nodes.first else { return true }
+        let raft = first.raft
+        world.unsettled = ""
+        for node in nodes {
+            let other = node.raft
+            if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
+            // A command with an unknown outcome may have set a TTL late, but the key must still expire.
+            if !workloads.keys.initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
+                world.unsettled = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a time to live"
+                return false
+            }
+        }
+        if !checkers.divergence.replicasAreRepaired { return false }
+        if try !checkers.snapshots.snapshotsAreOver() {
+            world.unsettled = "a snapshot does not end"
+            return false
+        }
+        if !workloads.blocking.workIsOver { return false }
+        if try !workloads.pubSub.judgeListening() { return false }
+        if !workloads.caching.keptIsTrue || !checkers.budgets.nothingIsLeft { return false }
+        try checkers.snapshots.judgeParts()
+        try checkers.state.compareFinalStates()
+        try checkers.raft.compareAllLogs()
+        return true
+    }
+
+    private func overdue() -> Violation {
+        let states = machines.compactMap(\.node).map {
+            "node \($0.id) has applied \($0.raft.appliedIndex) of \($0.raft.lastIndex) in term \($0.raft.term)"
+        }
+        if phase == .settling {
+            let reasons = world.unsettled.isEmpty ? states : [world.unsettled] + states
+            return Violation(.convergence, reasons.joined(separator: "; "))
+        }
+        let waiting = clients.filter { !$0.waiting.isEmpty }.map { client in
+            let node = client.link?.machines[1].map { "node \(machines[$0].id)" } ?? "no node"
+            return "client \(client.index) at \(node) waits for \(client.waiting.count) replies since \(seconds(client.sentAt))"
+        }
+        let reasons = (workloads.keys.initial.isUndecided ? ["no entry of a new term is applied"] : waiting) + states
+        return Violation(.liveness, "\(phase) does not end: " + reasons.joined(separator: "; "))
+    }
+
+    func finalStatistics() -> RunStatistics {
+        var result = world.statistics
+        result.committed = checkers.raft.committed.lastIndex.rawValue
+        for node in machines.compactMap(\.node) {
+            result.stateFiles += node.stateFilesWritten
+            result.installs += node.stateFilesInstalled
+        }
+        result.digestComparisons = checkers.state.digests.comparisons
+        result.operations = workloads.keys.history.operations.count
+        result.completeSnapshots = checkers.snapshots.cuts.outcomes.values.count { $0 == .complete }
+        result.strictSnapshots = checkers.snapshots.cuts.strictCount
+        result.framesInFlight = checkers.snapshots.cuts.framesInFlight
+        for operation in workloads.keys.history.operations {
+            switch operation.outcome {
+            case .reply: result.acknowledged += 1
+            case .unknown: result.unknown += 1
+            case .refused: result.refused += 1
+            case .pending: break
+            }
+        }
+        return result
+    }
+}

@@ -1,0 +1,151 @@
+import Base
+import Consensus
+import Node
+
+/// The state that all components of a run share: the clock, the event queue, the machines and clients, the trace and the
+/// counters. It refers to no component.
+final class World {
+    let options: RunOptions
+    /// The state that the run starts from; nil for empty disks.
+    let beginning: Beginning?
+    /// If set, receives a trace line for each event.
+    var tracer: ((String) -> Void)?
+    private(set) var randomness: Randomness
+    var faultRandom: RandomGenerator
+    var queue = EventQueue<Event>()
+    /// The current simulated time.
+    var time = Instant(nanoseconds: 1_000_000_000)
+    var trace: TraceHash
+    var statistics = RunStatistics()
+    var phases: PhaseTracker
+    /// Why the run had not settled at the last check, if the logs do not show the reason.
+    var unsettled = ""
+    var machines: [Machine] = []
+    private(set) var clients: [Client] = []
+    private var plantedBugChances = 0
+
+    init(_ options: RunOptions, beginning: Beginning?) {
+        self.options = options
+        self.beginning = beginning
+        randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
+        faultRandom = randomness.generator(for: .faults)
+        trace = TraceHash(seed: options.seed)
+        phases = PhaseTracker(endOfSafety: time + options.duration)
+    }
+
+    /// Adds a line to the trace.
+    func note(_ line: @autoclosure () -> String) {
+        if let tracer { tracer("\(seconds(time)) \(line())") }
+    }
+
+    /// Gives the faults, machines, disks and clients the random numbers of the run's variant.
+    func switchToVariant() {
+        randomness = Randomness(seed: options.seed, variant: options.variant)
+        faultRandom = randomness.generator(for: .faults)
+        for machine in machines {
+            machine.random = randomness.generator(for: .machines, of: machine.index + 1)
+            machine.disk.random = randomness.generator(for: .disk, of: machine.index)
+        }
+        for client in clients { client.random = randomness.generator(for: .clients, of: client.index) }
+    }
+
+    @discardableResult
+    func addClient(_ role: Client.Role, isPatient: Bool) -> Client {
+        let index = clients.count
+        let client = Client(
+            index: index, role: role, random: randomness.generator(for: .clients, of: index),
+            patience: isPatient ? nil : options.patience)
+        // With tiny fragments or a small proposal window, a large command would take the whole run.
+        let pieceBytes = min(options.limits.pieceBytesMax, options.limits.unfragmentedBytesMax)
+        if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
+        if beginning != nil { client.tokenPrefix = "\(options.seed)/" }
+        clients.append(client)
+        return client
+    }
+
+    /// How much wall clocks may differ; nil if they jump in this run.
+    var wallSlack: Nanoseconds? {
+        if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }
+        return .microseconds(options.wallOffsetMax)
+    }
+
+    /// Whether the reply means that the command, or the whole transaction, was definitely not executed.
+    func isRefusal(_ reply: Reply) -> Bool {
+        guard reply.isError else { return false }
+        let reasons = ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
+        // Clients queue only valid commands, so a refusal is the only possible cause.
+        if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
+        return reasons.contains { reply.isError($0) || reply.isError("EXECABORT Transaction discarded because of: \($0)") }
+    }
+
+    /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.
+    func sabotageNow() -> Bool {
+        plantedBugChances += 1
+        return plantedBugChances > 10 && plantedBugChances % 7 == 0
+    }
+
+    func faultSpan() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
+
+    func anyUp() -> Machine? {
+        let up = machines.filter(\.isUp)
+        return up.isEmpty ? nil : faultRandom.choice(of: up)
+    }
+
+    /// The leader of the newest term.
+    func leader() -> Machine? {
+        machines.filter { $0.isUp && $0.node?.raft.role == .leader }.max { $0.seen.term < $1.seen.term }
+    }
+
+    func scheduleRestart(_ machine: Machine, after span: Nanoseconds) {
+        queue.schedule(.restart(machine: machine.index, run: machine.run), at: time + span)
+    }
+
+    /// The workers that are connected to a node.
+    func workers(at machine: Machine) -> [Client] {
+        clients.filter { if case .worker = $0.role { $0.link?.machines[1] == machine.index } else { false } }
+    }
+
+    /// Counts independently of `Configuration`, so that a bug there cannot hide itself.
+    func isMajority(of configuration: Configuration, _ holds: (NodeID) -> Bool) -> Bool {
+        configuration.voters.count(where: holds) * 2 > configuration.voters.count
+    }
+
+    /// Schedules a turn at `wanted`, or as soon afterwards as the node is free.
+    func requestTurn(_ machine: Machine, at wanted: Instant) {
+        let at = max(wanted, max(machine.busyUntil, machine.pausedUntil))
+        if let scheduled = machine.turnAt, scheduled <= at { return }
+        machine.turnAt = at
+        queue.schedule(.turn(machine: machine.index), at: at)
+    }
+
+    /// Adds an input to the node's inbox and schedules a turn.
+    func post(_ input: Machine.Input, to machine: Machine) {
+        guard machine.isUp else { return }
+        machine.inbox.append(input)
+        requestTurn(machine, at: time)
+    }
+
+    /// Schedules a wake-up at the node's next deadline.
+    func scheduleWake(_ machine: Machine) {
+        guard let node = machine.node else { return }
+        let deadline = node.nextDeadline
+        if deadline == .never { return }
+        let at = max(machine.clock.time(of: deadline), time)
+        if at >= machine.wakeAt, machine.wakeAt > time { return }
+        machine.wakeAt = at
+        queue.schedule(.wake(machine: machine.index, run: machine.run), at: at)
+    }
+
+    func recoverDisk(_ machine: Machine) {
+        for (number, at) in machine.disk.recover(at: time) {
+            queue.schedule(.disk(machine: machine.index, run: machine.run, number: number), at: at)
+        }
+    }
+
+    /// The database that the stateful and streaming clients use.
+    static let sharedDatabase = 4
+
+    /// A key prefix that is unique to this run. The run may continue an earlier one with the same seed, so the prefix includes
+    /// the log's time.
+    func ownName(_ what: String) -> String { "\(what)\(options.seed)" + (beginning.map { "@\($0.wall.microseconds)" } ?? "") }
+}

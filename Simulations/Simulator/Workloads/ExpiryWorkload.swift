@@ -1,0 +1,87 @@
+import Base
+import Database
+import Node
+
+/// Sets and reads keys with a TTL, and checks when they expire.
+final class ExpiryWorkload: Component {
+    private(set) var expiries: ExpiryRecord
+
+    override init(_ world: World) {
+        expiries = world.beginning == nil ? ExpiryRecord() : ExpiryRecord(prefix: "expiring:\(world.options.seed):")
+        super.init(world)
+    }
+
+    func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {
+        if expiries.count == 0 || client.random.chance(1, in: 3) {
+            let value = Array(client.nextToken().utf8)
+            let lifetime = client.random.duration(in: .milliseconds(20)...Nanoseconds.milliseconds(1_500)).rawValue / 1_000_000
+            let number = expiries.set(value: value, lifetime: .milliseconds(lifetime), at: time)
+            let words = [Array("SET".utf8), expiries.name(number), value, Array("PX".utf8), Array(String(lifetime).utf8)]
+            client.send(words, .expirySet(number), to: buffer)
+        } else {
+            let number = max(0, expiries.count - 1 - client.random.index(below: 5))
+            if options.asksLifetimes {
+                let expectation = Client.Expectation.lifetime(number, sentAt: time, elections: Int(world.statistics.elections))
+                client.send([Array("PTTL".utf8), expiries.name(number)], expectation, to: buffer)
+            }
+            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: time), to: buffer)
+        }
+    }
+
+    func sendExpiryAudit(_ client: Client, _ buffer: ByteBuffer) {
+        for number in 0..<expiries.count {
+            client.send([Array("GET".utf8), expiries.name(number)], .expiryGet(number, sentAt: time), to: buffer)
+        }
+    }
+
+    /// Checks that a key reported as expired has expired in the log. A key that expired only by some node's clock would reappear
+    /// under a leader whose clock is slower.
+    private func judgeGone(_ number: Int, sentAt: Instant, _ client: Client) throws(Violation) {
+        guard options.asksLifetimes, expiries.wasSet(number, before: sentAt),
+            case .server(let index, let run, _) = client.link?.ends[1], machines[index].run == run,
+            let state = machines[index].node?.machine, !state.isSuspended,
+            StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
+        else { return }
+        throw Violation(
+            .expiry,
+            "node \(machines[index].id) has said that \(abbreviated(expiries.name(number))) is gone, and by its log it is there")
+    }
+
+    /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
+    /// would expire early.
+    func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
+        guard phase == .safety, node.hasFirstMembers, machines.count(where: \.clock.wasSet) * 2 < options.nodeCount,
+            let latest = machines.lazy.filter({ !$0.clock.wasSet }).map({ $0.clock.now(at: self.time).wall }).max()
+        else { return }
+        // Jumps of up to a second may hide in a slow round trip, and monotonic clocks drift by up to 5%.
+        let bound = 2_000_000 + Int64(time.nanoseconds / 20_000)
+        let ahead = node.machine.time.microseconds - latest.microseconds
+        if ahead > bound {
+            throw Violation(.expiry, "the log's time at node \(machine.id) is \(ahead / 1000) ms ahead of all right clocks")
+        }
+    }
+
+    func takeExpirySet(_ number: Int, _ reply: Reply) throws(Violation) {
+        if reply == .ok {
+            expiries.acknowledged(number, at: time)
+        } else if world.isRefusal(reply) {
+            expiries.refused(number)
+        } else {
+            throw Violation(.reply, "SET with PX is answered with \(reply)")
+        }
+    }
+
+    func takeExpiryGet(_ number: Int, _ reply: Reply, sentAt: Instant, _ client: Client) throws(Violation) {
+        if world.isRefusal(reply) { return }
+        let seen = options.planted == .expireEarly && world.sabotageNow() ? .null : reply
+        try expiries.read(number, seen, sentAt: sentAt, at: time, slack: world.wallSlack)
+        if reply == .null { try judgeGone(number, sentAt: sentAt, client) }
+    }
+
+    func takeLifetime(_ number: Int, _ reply: Reply, sentAt: Instant, elections: Int) throws(Violation) {
+        if world.isRefusal(reply) { return }
+        // A different leader uses a different clock.
+        let isOneClock = phase == .safety && world.wallSlack != nil && elections == world.statistics.elections
+        try expiries.lifetime(number, reply, sentAt: sentAt, at: time, clock: isOneClock ? elections : nil)
+    }
+}

@@ -1,0 +1,14 @@
+/// The workloads of a run. Each one generates the commands of one kind of client and checks the replies.
+struct Workloads {
+    let keys: KeyWorkload
+    let expiry: ExpiryWorkload
+    let generated: GeneratedWorkload
+    let scanning: ScanWorkload
+    let blocking: BlockingWorkload
+    let bank: BankWorkload
+    let pubSub: PubSubWorkload
+    let caching: CachingWorkload
+    let streaming: StreamingWorkload
+    let acl: ACLWorkload
+    let mixed: MixedWorkload
+}
