@@ -16,41 +16,41 @@ final class RemoteSubject: Subject {
     var pauseMicroseconds: UInt32 = 3000
     /// The source of pipeline lengths, and the node that got the last pipeline.
     private var random = RandomGenerator(seed: 0)
-    private var turn = 0
+    private var currentNode = 0
     /// The database that the sequence has selected. Each connection switches to it when next used.
     private var database = 0
     /// The encoding limits that are currently set.
-    private var forms: SmallForms?
-    private static let runMax = 20
+    private var limits: EncodingLimits?
+    private static let pipelineLengthMax = 20
 
     /// Connects to the servers.
     ///
     /// - Parameter isPeer: whether the server is Redis.
     init(_ addresses: [Address], isPeer: Bool) throws(SubjectError) {
-        var made: [Connection] = []
-        for address in addresses { made.append(try Connection(address)) }
-        connections = made
+        var opened: [Connection] = []
+        for address in addresses { opened.append(try Connection(address)) }
+        connections = opened
         self.addresses = addresses
         self.isPeer = isPeer
     }
 
     func begin(_ sequence: CommandSequence) throws(SubjectError) {
         random = RandomGenerator(seed: UInt64(sequence.number))
-        turn = 0
+        currentNode = 0
         database = 0
-        for connection in connections { try connection.speak(version: sequence.isVersionThree ? 3 : 2) }
+        for connection in connections { try connection.useProtocol(version: sequence.isRESP3 ? 3 : 2) }
         var steps = [Step("flushall")]
         if sequence.hasScripts { steps += [Step("script flush"), Step("function flush")] }
-        if forms != sequence.forms {
+        if limits != sequence.limits {
             var words = ["config", "set"]
-            for (name, value) in sequence.forms.parameters(isPeer: isPeer) { words += [name, "\(value)"] }
+            for (name, value) in sequence.limits.parameters(isPeer: isPeer) { words += [name, "\(value)"] }
             steps.append(Step(words.map { Word($0.utf8) }))
         }
-        forms = nil
+        limits = nil
         for reply in try connections[0].run(steps, in: 0) where reply != Array("+OK\r\n".utf8) {
-            throw SubjectError("\(connections[0].name) can't be prepared: \(reply.literal)")
+            throw SubjectError("\(connections[0].name) could not be reset for the next sequence: \(reply.literal)")
         }
-        forms = sequence.forms
+        limits = sequence.limits
     }
 
     func run(_ steps: [Step]) throws(SubjectError) -> [[UInt8]] {
@@ -59,21 +59,23 @@ final class RemoteSubject: Subject {
         while replies.count < steps.count {
             var end = steps.count
             if connections.count > 1 {
-                end = min(end, replies.count + 1 + random.index(below: RemoteSubject.runMax))
-                turn = (turn + 1 + random.index(below: connections.count - 1)) % connections.count
+                end = min(end, replies.count + 1 + random.index(below: RemoteSubject.pipelineLengthMax))
+                currentNode = (currentNode + 1 + random.index(below: connections.count - 1)) % connections.count
             }
             let part = steps[replies.count..<end]
             let begin = replies.count
             let reload = part.firstIndex { $0.isReload } ?? end
-            replies += try connections[turn].run(Array(part[begin..<reload]), in: database)
-            database = connections[turn].database
-            if reload < end { replies.append(try self.reload(connections[turn], isPassing: steps[reload].isPassing)) }
+            replies += try connections[currentNode].run(Array(part[begin..<reload]), in: database)
+            database = connections[currentNode].database
+            if reload < end {
+                replies.append(try self.reload(connections[currentNode], isIntermediate: steps[reload].isIntermediate))
+            }
         }
         return replies
     }
 
-    private func reload(_ connection: Connection, isPassing: Bool) throws(SubjectError) -> [UInt8] {
-        if isPassing { return Array("+OK\r\n".utf8) }
+    private func reload(_ connection: Connection, isIntermediate: Bool) throws(SubjectError) -> [UInt8] {
+        if isIntermediate { return Array("+OK\r\n".utf8) }
         return try connection.run([.reload], in: database)[0]
     }
 
@@ -94,7 +96,7 @@ final class RemoteSubject: Subject {
     /// Makes a node save, shut down and restart. No client writes meanwhile, so its state then comes only from the state file.
     func restartFromStateFile(_ node: Int) throws(SubjectError) {
         let saved = try connections[node].run([Step("save")], in: database)[0]
-        if saved != Array("+OK\r\n".utf8) { throw SubjectError("\(connections[node].name) can't save: \(saved.literal)") }
+        if saved != Array("+OK\r\n".utf8) { throw SubjectError("\(connections[node].name) failed to SAVE: \(saved.literal)") }
         // SHUTDOWN has no reply.
         _ = try? connections[node].run([Step("shutdown")], in: database)
         for _ in 0..<2000 {
@@ -106,7 +108,7 @@ final class RemoteSubject: Subject {
             connections[node] = connection
             return
         }
-        throw SubjectError("\(connections[node].name) does not come back within 20 s")
+        throw SubjectError("\(connections[node].name) did not restart within 20 s")
     }
 
     /// Whether every server accepts a write and a read.
@@ -152,20 +154,20 @@ final class Connection {
     private var pending: [Step] = []
     private var ownCommands = 0
     /// The part of an incomplete reply that has arrived.
-    private var begun: [UInt8] = []
+    private var partialReply: [UInt8] = []
     /// The reply timeout. It is long because the machine may be suspended for a while.
-    private static let silenceMilliseconds: Int32 = 1_800_000
+    private static let replyTimeoutMilliseconds: Int32 = 1_800_000
 
     init(_ address: Address) throws(SubjectError) {
         name = address.text
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        var place = sockaddr_in()
-        place.sin_family = sa_family_t(AF_INET)
-        place.sin_port = address.port.bigEndian
-        guard inet_pton(AF_INET, address.host, &place.sin_addr) == 1 else {
-            throw SubjectError("\(address.host) is no IPv4 address")
+        var socketAddress = sockaddr_in()
+        socketAddress.sin_family = sa_family_t(AF_INET)
+        socketAddress.sin_port = address.port.bigEndian
+        guard inet_pton(AF_INET, address.host, &socketAddress.sin_addr) == 1 else {
+            throw SubjectError("\(address.host) is not an IPv4 address")
         }
-        let result = withUnsafePointer(to: &place) {
+        let result = withUnsafePointer(to: &socketAddress) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
@@ -178,10 +180,10 @@ final class Connection {
     deinit { close(descriptor) }
 
     /// Switches to a RESP version.
-    func speak(version wanted: Int) throws(SubjectError) {
+    func useProtocol(version wanted: Int) throws(SubjectError) {
         if version == wanted { return }
         let reply = try run([Step("hello \(wanted)")], in: database)[0]
-        if reply.first == UInt8(ascii: "-") { throw SubjectError("\(name) refuses HELLO: \(reply.literal)") }
+        if reply.first == UInt8(ascii: "-") { throw SubjectError("\(name) rejected HELLO: \(reply.literal)") }
         version = wanted
     }
 
@@ -193,7 +195,7 @@ final class Connection {
 
     /// Sends commands for a database without waiting for replies.
     func begin(_ steps: [Step], in wanted: Int) throws(SubjectError) {
-        check(pending.isEmpty, "a connection has one run of commands at a time")
+        check(pending.isEmpty, "a connection has one pipeline in flight at a time")
         ownCommands = database == wanted ? 0 : 1
         pending = (ownCommands == 0 ? [] : [Step("select \(wanted)")]) + steps
         let writer = CommandWriter(output)
@@ -207,7 +209,7 @@ final class Connection {
         replies.reserveCapacity(pending.count)
         var reply: [UInt8] = []
         while true {
-            try take(&reply, &replies, upTo: pending.count)
+            try parseReplies(&reply, &replies, upTo: pending.count)
             if replies.count == pending.count { break }
             try exchange()
         }
@@ -227,21 +229,21 @@ final class Connection {
     }
 
     /// The complete replies that have arrived since the last call.
-    func arrivals() throws(SubjectError) -> [[UInt8]] {
+    func receivedReplies() throws(SubjectError) -> [[UInt8]] {
         while true {
-            let room = input.reserve(1 << 16)
-            let received = recv(descriptor, room.baseAddress, room.count, Int32(MSG_DONTWAIT))
+            let space = input.reserve(1 << 16)
+            let received = recv(descriptor, space.baseAddress, space.count, Int32(MSG_DONTWAIT))
             if received > 0 { input.commit(received) }
             if received == 0 { throw SubjectError("\(name) closed the connection") }
             if received < 0 && errno != EINTR { break }
         }
         var replies: [[UInt8]] = []
-        try take(&begun, &replies, upTo: .max)
+        try parseReplies(&partialReply, &replies, upTo: .max)
         return replies
     }
 
     /// Removes complete replies from the input buffer.
-    private func take(_ reply: inout [UInt8], _ replies: inout [[UInt8]], upTo count: Int) throws(SubjectError) {
+    private func parseReplies(_ reply: inout [UInt8], _ replies: inout [[UInt8]], upTo count: Int) throws(SubjectError) {
         while replies.count < count {
             switch scanner.next(in: input.view) {
             case .reply(let consumed, _):
@@ -269,12 +271,12 @@ final class Connection {
     /// Waits until the socket is readable or writable, then sends and receives what it can.
     private func exchange() throws(SubjectError) {
         var request = pollfd(fd: descriptor, events: Int16(POLLIN | (output.isEmpty ? 0 : POLLOUT)), revents: 0)
-        let ready = poll(&request, 1, Connection.silenceMilliseconds)
-        if ready == 0 { throw SubjectError("\(name) does not answer") }
+        let ready = poll(&request, 1, Connection.replyTimeoutMilliseconds)
+        if ready == 0 { throw SubjectError("timed out waiting for a reply from \(name)") }
         if request.revents & Int16(POLLOUT) != 0 { try flush() }
         if request.revents & Int16(POLLIN | POLLHUP | POLLERR) != 0 {
-            let room = input.reserve(1 << 16)
-            let received = recv(descriptor, room.baseAddress, room.count, Int32(MSG_DONTWAIT))
+            let space = input.reserve(1 << 16)
+            let received = recv(descriptor, space.baseAddress, space.count, Int32(MSG_DONTWAIT))
             if received > 0 { return input.commit(received) }
             if received == 0 || (errno != EAGAIN && errno != EINTR) { throw SubjectError("\(name) closed the connection") }
         }

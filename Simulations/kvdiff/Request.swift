@@ -8,7 +8,7 @@ enum Mode: String, CaseIterable, ArgumentValue {
     case direct
     /// One node.
     case node
-    /// A cluster of three, through all nodes in turn.
+    /// A cluster of three, with commands sent to all nodes in rotation.
     case cluster
     /// No comparison: prints the digest of the state after each sequence.
     case digest
@@ -32,19 +32,19 @@ struct Request: Sendable {
     var mode = Mode.direct
     var peer: Address?
     /// Whether replies are altered on purpose, as a self-test.
-    var isPlanted = false
+    var isSelfTest = false
     var isJSON = false
     /// Whether several connections send commands.
-    var isCrowd = false
+    var isMultiClient = false
 
     /// The command line that runs one sequence again.
-    func again(_ number: Int) -> String {
+    func reproduction(_ number: Int) -> String {
         var text =
             "kvdiff --mode \(mode.rawValue) --seed \(options.seed) --first \(number) --sequences 1 --length \(options.length)"
         if let family = options.family { text += " --family \(family)" }
-        if options.includesFieldDeadlines { text += " --field-deadlines" }
-        if isCrowd { text += " --crowd" }
-        if isPlanted { text += " --plant" }
+        if options.includesFieldDeadlines { text += " --field-ttls" }
+        if isMultiClient { text += " --multi-client" }
+        if isSelfTest { text += " --self-test" }
         return text
     }
 }

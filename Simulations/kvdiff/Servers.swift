@@ -5,16 +5,16 @@ import Harness
 /// The servers that this program starts. They never outlive it: a supervising shell for each waits on a pipe that only this
 /// process holds open. When the pipe closes for any reason, the shell kills the server and removes its directory.
 final class Servers {
-    private var guards: [(process: pid_t, pipe: Int32)] = []
+    private var supervisors: [(process: pid_t, pipe: Int32)] = []
     private var ports: [ReservedPort] = []
     private var directories: [String] = []
     private static let range: ClosedRange<UInt16> = 7800...7849
     /// The parent of the servers' directories. It is in RAM if there is space, because the comparison does not depend on the
     /// disk.
-    private static let place: String = {
+    private static let parentDirectory: String = {
         var status = statvfs()
-        let isRoomy = statvfs("/dev/shm", &status) == 0 && UInt64(status.f_bavail) * UInt64(status.f_frsize) >= 4 << 30
-        return isRoomy && access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
+        let hasSpace = statvfs("/dev/shm", &status) == 0 && UInt64(status.f_bavail) * UInt64(status.f_frsize) >= 4 << 30
+        return hasSpace && access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
     }()
     /// A server that exits cleanly (SHUTDOWN) is restarted; one that fails is not.
     private static let script = """
@@ -41,12 +41,12 @@ final class Servers {
 
     /// Stops all servers and waits until they have exited.
     func end() {
-        for guardian in guards { close(guardian.pipe) }
-        for guardian in guards {
+        for supervisor in supervisors { close(supervisor.pipe) }
+        for supervisor in supervisors {
             var status: Int32 = 0
-            while waitpid(guardian.process, &status, 0) < 0 && errno == EINTR {}
+            while waitpid(supervisor.process, &status, 0) < 0 && errno == EINTR {}
         }
-        guards = []
+        supervisors = []
         ports = []
     }
 
@@ -69,11 +69,11 @@ final class Servers {
         var ports: [UInt16] = []
         for _ in 0..<2 * count { ports.append(try freePort()) }
         let peers = (0..<count).map { "\($0 + 1)=127.0.0.1:\(ports[count + $0])" }.joined(separator: ",")
-        let identity = (0..<32).map { _ in String(UInt8.random(in: 0...15), radix: 16) }.joined()
+        let clusterID = (0..<32).map { _ in String(UInt8.random(in: 0...15), radix: 16) }.joined()
         for index in 0..<count {
             try start(
                 [
-                    Servers.directory + "/kvd", "--id", "\(index + 1)", "--cluster-id", identity, "--listen",
+                    Servers.directory + "/kvd", "--id", "\(index + 1)", "--cluster-id", clusterID, "--listen",
                     "127.0.0.1:\(ports[index])",
                     "--peer-listen", "127.0.0.1:\(ports[count + index])", "--peers", peers, "--segment-bytes", "\(8 << 20)",
                     "--log-level",
@@ -86,11 +86,11 @@ final class Servers {
     }
 
     private func start(_ words: [String], dataOption: String? = nil) throws(SubjectError) {
-        var template = Array("\(Servers.place)/kvdiff-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw SubjectError("can't make a directory in \(Servers.place)") }
+        var template = Array("\(Servers.parentDirectory)/kvdiff-XXXXXX".utf8CString)
+        guard mkdtemp(&template) != nil else { throw SubjectError("can't create a directory in \(Servers.parentDirectory)") }
         let directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw SubjectError("can't make a pipe") }
+        guard pipe(&ends) == 0 else { throw SubjectError("can't create a pipe") }
         _ = fcntl(ends[1], F_SETFD, FD_CLOEXEC)
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -114,7 +114,7 @@ final class Servers {
         posix_spawn_file_actions_destroy(&actions)
         close(ends[0])
         if result != 0 { throw SubjectError("can't start /bin/sh") }
-        guards.append((process, ends[1]))
+        supervisors.append((process, ends[1]))
         directories.append(directory)
     }
 
@@ -124,11 +124,11 @@ final class Servers {
             if let subject = try? RemoteSubject(addresses, isPeer: isPeer), subject.isReady() { return }
             usleep(10_000)
         }
-        throw SubjectError("\(what) does not answer within 20 s; it said: \(lastWords)")
+        throw SubjectError("\(what) was not ready within 20 s; server output: \(outputTail)")
     }
 
     /// The end of each server's output.
-    var lastWords: String {
+    var outputTail: String {
         var text = ""
         for directory in directories {
             guard let file = fopen(directory + "/output", "r") else { continue }
@@ -150,7 +150,7 @@ final class Servers {
             ports.append(port)
             return number
         }
-        throw SubjectError("no port of \(Servers.range) is free")
+        throw SubjectError("no free port in \(Servers.range)")
     }
 
     /// The directory of this program.

@@ -49,10 +49,10 @@ struct Worker {
     private let assignment: Assignment
     private let run: PairRun
     private let coracle: any Subject
-    private var figures: [String: Int] = [:]
+    private var counters: [String: Int] = [:]
     /// The encodings that were read back, and the number of sequences since they were last reported.
     private var forms = FormCounts()
-    private var untold = 0
+    private var unreportedSequences = 0
     /// The number of sequences that the cluster has run.
     private var sequencesDone = 0
 
@@ -68,7 +68,7 @@ struct Worker {
         // HLEN counts expired hash fields until Redis removes them.
         if request.options.includesFieldDeadlines { peer.pauseMicroseconds = 30_000 }
         run = PairRun(coracle: coracle, peer: peer)
-        if request.isPlanted { run.plant = Plant.lengths }
+        if request.isSelfTest { run.injectedBug = InjectedBug.lengths }
     }
 
     static func main(_ request: Request, _ assignment: Assignment) -> Int32 {
@@ -90,47 +90,48 @@ struct Worker {
             if !assignment.kept.isEmpty { sequence.steps = assignment.kept.map { sequence.steps[$0] } }
             try work(sequence)
             // Report now, because a later sequence may crash the process.
-            for (name, count) in figures.sorted(by: { $0.key < $1.key }) { tell("C \(name) \(count)\n") }
-            figures = [:]
-            untold += 1
-            if untold == 100 { tellForms() }
+            for (name, count) in counters.sorted(by: { $0.key < $1.key }) { tell("C \(name) \(count)\n") }
+            counters = [:]
+            unreportedSequences += 1
+            if unreportedSequences == 100 { reportEncodings() }
             number += assignment.step
         }
-        tellForms()
+        reportEncodings()
     }
 
     /// Reports the encoding counts. They are batched because every sequence reaches most encodings.
-    private mutating func tellForms() {
+    private mutating func reportEncodings() {
         for form in StoredForm.allCases where forms[form] > 0 { tell("C form \(form) \(forms[form])\n") }
         forms = FormCounts()
-        untold = 0
+        unreportedSequences = 0
     }
 
     private mutating func work(_ sequence: CommandSequence) throws(SubjectError) {
         let outcome = try run.run(sequence)
-        figures["commands", default: 0] += outcome.compared
-        if outcome.endedEarly { figures["ended early", default: 0] += 1 }
-        for (name, count) in outcome.differences { figures["difference " + name, default: 0] += count }
+        counters["commands", default: 0] += outcome.compared
+        if outcome.endedEarly { counters["ended early", default: 0] += 1 }
+        for (name, count) in outcome.differences { counters["difference " + name, default: 0] += count }
         if let mismatch = outcome.mismatch { return report(sequence, mismatch) }
         if let direct = coracle as? DirectSubject {
             direct.checkInvariants()
             forms.add(direct.forms)
         }
         guard let cluster = coracle as? RemoteSubject else { return }
-        if try !agree(cluster, sequence, "") { return }
+        if try !replicasAgree(cluster, sequence, "") { return }
         sequencesDone += 1
         // Restart rarely, because it takes as long as a hundred sequences.
         if sequencesDone % Worker.restartEvery != Worker.restartEvery / 2 { return }
         let node = sequencesDone / Worker.restartEvery % assignment.nodes.count
         try cluster.restartFromStateFile(node)
-        figures["restarts from a state file", default: 0] += 1
-        _ = try agree(cluster, sequence, " after node \(node + 1) started from its state file")
+        counters["restarts from a state file", default: 0] += 1
+        _ = try replicasAgree(cluster, sequence, " after node \(node + 1) restarted from its state file")
     }
 
     private static let restartEvery = 250
 
     /// Whether all nodes have the same state. Reports a failure if not.
-    private func agree(_ cluster: RemoteSubject, _ sequence: CommandSequence, _ when: String) throws(SubjectError) -> Bool {
+    private func replicasAgree(_ cluster: RemoteSubject, _ sequence: CommandSequence, _ when: String) throws(SubjectError) -> Bool
+    {
         var digests = try cluster.digests()
         var attempts = 1
         // Retry: a key may have expired on one node and not yet on another. They soon reach the same entry again.
@@ -141,7 +142,7 @@ struct Worker {
         if digests.allSatisfy({ $0.digest == digests[0].digest }) { return true }
         let lines = digests.map { "  \($0.name) \($0.digest)" }
         tell("!sequence \(sequence.number) of seed \(request.options.seed): the replicas' digests differ\(when)\n")
-        for line in lines + ["  again: " + request.again(sequence.number)] { tell("!\(line)\n") }
+        for line in lines + ["  to reproduce: " + request.reproduction(sequence.number)] { tell("!\(line)\n") }
         tell("F\n")
         return false
     }
@@ -153,7 +154,7 @@ struct Worker {
         let report = MismatchReport(
             title: "sequence \(sequence.number) of seed \(request.options.seed)", original: sequence, shortest: short,
             mismatch: found)
-        for line in report.lines + ["  again: " + request.again(sequence.number)] { tell("!\(line)\n") }
+        for line in report.lines + ["  to reproduce: " + request.reproduction(sequence.number)] { tell("!\(line)\n") }
         tell("F\n")
     }
 }

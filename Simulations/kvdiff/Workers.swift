@@ -9,7 +9,7 @@ struct Workers {
         var sequences = 0
         var failures: [Int] = []
         /// The counters, by name.
-        var figures: [String: Int] = [:]
+        var counters: [String: Int] = [:]
         /// A worker's fatal error.
         var error: String?
     }
@@ -32,7 +32,7 @@ struct Workers {
         for assignment in assignments where assignment.next < assignment.end { start(assignment) }
         while let event = pool.next() {
             switch event {
-            case .line(let line, let worker): take(line, worker)
+            case .line(let line, let worker): handle(line, worker)
             case .ended(let assignment, let status, let worker): ended(assignment, status, worker)
             }
         }
@@ -41,10 +41,10 @@ struct Workers {
     }
 
     private mutating func start(_ assignment: Assignment) {
-        if pool.start(assignment, assignment.text) == nil { outcome.error = "can't start a worker" }
+        if pool.start(assignment, assignment.text) == nil { outcome.error = "can't start a worker process" }
     }
 
-    private mutating func take(_ line: String, _ worker: Int) {
+    private mutating func handle(_ line: String, _ worker: Int) {
         switch line.first {
         case "=":
             numbers[worker] = Int(line.dropFirst())
@@ -57,7 +57,7 @@ struct Workers {
         case "C":
             let words = line.dropFirst(2).split(separator: " ")
             if let count = words.last.flatMap({ Int($0) }) {
-                outcome.figures[words.dropLast().joined(separator: " "), default: 0] += count
+                outcome.counters[words.dropLast().joined(separator: " "), default: 0] += count
             }
         default: show(String(line.dropFirst()))
         }
@@ -72,9 +72,9 @@ struct Workers {
     private mutating func ended(_ assignment: Assignment, _ status: Int32, _ worker: Int) {
         guard status & 0x7F != 0, let number = numbers[worker] else { return }
         outcome.failures.append(number)
-        show("sequence \(number) of seed \(request.options.seed): the process stopped (signal \(status & 0x7F)), see above")
-        for line in shortened(assignment, number) { show("    " + line) }
-        show("  again: " + request.again(number))
+        show("sequence \(number) of seed \(request.options.seed): the worker crashed with signal \(status & 0x7F) (see above)")
+        for line in shrinkCrash(assignment, number) { show("    " + line) }
+        show("  to reproduce: " + request.reproduction(number))
         var rest = assignment
         rest.next = number + rest.step
         if rest.next < rest.end { start(rest) }
@@ -83,7 +83,7 @@ struct Workers {
     // MARK: sequences that crash the process
 
     /// The fewest commands that still cause the crash, found by running parts of the sequence in child processes.
-    private func shortened(_ assignment: Assignment, _ number: Int) -> [String] {
+    private func shrinkCrash(_ assignment: Assignment, _ number: Int) -> [String] {
         let steps = CommandSequence(request.options, number: number).steps
         var kept = Array(steps.indices)
         var part = kept.count / 2
@@ -94,14 +94,18 @@ struct Workers {
                 budget -= 1
                 var candidate = kept
                 candidate.removeSubrange(begin..<min(begin + part, kept.count))
-                if !candidate.isEmpty && Workers.stops(assignment, number, candidate) { kept = candidate } else { begin += part }
+                if !candidate.isEmpty && Workers.crashes(assignment, number, candidate) {
+                    kept = candidate
+                } else {
+                    begin += part
+                }
             }
             part /= 2
         }
         return kept.map { steps[$0].line }
     }
 
-    private static func stops(_ assignment: Assignment, _ number: Int, _ kept: [Int]) -> Bool {
+    private static func crashes(_ assignment: Assignment, _ number: Int, _ kept: [Int]) -> Bool {
         var one = assignment
         one.next = number
         one.end = number + 1

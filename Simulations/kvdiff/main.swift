@@ -25,7 +25,7 @@ func printDigests(_ request: Request) -> Int32 {
     setlocale(LC_ALL, "")
     let subject = DirectSubject()
     var options = request.options
-    options.includesOwn = true
+    options.includesCoracleOnly = true
     for number in request.first..<(request.first + request.sequences) {
         let sequence = CommandSequence(options, number: number)
         var replies: UInt64 = 0
@@ -35,9 +35,9 @@ func printDigests(_ request: Request) -> Int32 {
                 for reply in try subject.run([step]) { replies = reply.withView { hash($0, seed: replies) } }
                 if step.pauses { try subject.pause() }
             }
-            // The deliberate bug for `--plant`: a Swift `Set` iterates in a different order in every process.
-            let planted = Set((0..<8).map { "member\($0)" }).joined(separator: " ")
-            if request.isPlanted { _ = try subject.run([Step("rpush planted " + planted)]) }
+            // The deliberate bug for `--self-test`: a Swift `Set` iterates in a different order in every process.
+            let unordered = Set((0..<8).map { "member\($0)" }).joined(separator: " ")
+            if request.isSelfTest { _ = try subject.run([Step("rpush self-test " + unordered)]) }
         } catch {
             complain("kvdiff: \(error.text)\n")
             return 1
@@ -55,12 +55,12 @@ let sequencesPerCluster = 1000
 func compare(_ request: Request) -> Int32 {
     let jobs = request.peer == nil ? max(1, min(request.jobs, request.sequences)) : 1
     let end = request.first + request.sequences
-    let most = request.mode.nodes == 0 ? request.sequences : jobs * sequencesPerCluster
+    let sequencesPerPart = request.mode.nodes == 0 ? request.sequences : jobs * sequencesPerCluster
     let begin = wallTime()
     var outcome = Workers.Outcome()
     var next = request.first
     while next < end {
-        let part = next..<min(end, next + most)
+        let part = next..<min(end, next + sequencesPerPart)
         if let error = run(request, part, jobs: jobs, &outcome) {
             complain("kvdiff: \(error)\n")
             return 69
@@ -70,11 +70,11 @@ func compare(_ request: Request) -> Int32 {
     let seconds = Double((wallTime().microseconds - begin.microseconds) / 1000) / 1000
     let summary = Summary(request, outcome, seconds: seconds)
     tell(summary.text)
-    if !summary.hasMetAllForms {
-        complain("kvdiff: a form of values was never met: the generators lack what makes it\n")
+    if !summary.coversAllEncodings {
+        complain("kvdiff: the generated commands missed a stored encoding; extend the generators to produce it\n")
         return 1
     }
-    return outcome.failures.isEmpty == !request.isPlanted ? 0 : 1
+    return outcome.failures.isEmpty == !request.isSelfTest ? 0 : 1
 }
 
 /// Runs a range of sequences on fresh servers. Returns an error text if it cannot continue.
@@ -95,54 +95,64 @@ func run(_ request: Request, _ part: Range<Int>, jobs: Int, _ outcome: inout Wor
     }
     var workers = Workers(request, outcome)
     outcome = workers.run(assignments)
-    return outcome.error.map { "\($0)\n\(servers.lastWords)" }
+    return outcome.error.map { "\($0)\n\(servers.outputTail)" }
+}
+
+/// Maps a flag's old name to its current one, so that existing scripts keep working.
+func currentFlagName(_ argument: String) -> String {
+    switch argument {
+    case "--crowd": "--multi-client"
+    case "--plant": "--self-test"
+    case "--field-deadlines": "--field-ttls"
+    default: argument
+    }
 }
 
 func main() -> Int32 {
-    let sequences = Option("sequences", default: 100, help: "How many sequences to run.") {
+    let sequences = Option("sequences", default: 100, help: "Number of sequences to run.") {
         (1...sequencesMax).contains($0) ? nil : "a number from 1 to \(sequencesMax)"
     }
-    let length = Option("length", default: 200, help: "Commands of a sequence.") {
+    let length = Option("length", default: 200, help: "Number of commands per sequence.") {
         (1...1_000_000).contains($0) ? nil : "a number from 1 to 1000000"
     }
-    let seed = Option<UInt64>("seed", default: 1, help: "What the sequences are made from.")
-    let first = Option("first", default: 0, help: "Number of the first sequence.") {
+    let seed = Option<UInt64>("seed", default: 1, help: "Random seed that determines all sequences.")
+    let first = Option("first", default: 0, help: "Number of the first sequence. Use it to replay a failure.") {
         (0...sequencesMax).contains($0) ? nil : "a number from 0 to \(sequencesMax)"
     }
-    let jobs = Option("jobs", default: 1, help: "Worker processes, each with servers of its own.") {
+    let jobs = Option("jobs", default: 1, help: "Number of worker processes, each with its own servers.") {
         (1...6).contains($0) ? nil : "a number from 1 to 6"
     }
-    let family = Option<String>("family", help: "Only this family of commands, and those on keys of any type.") { name in
+    let family = Option<String>("family", help: "Test only this command family, plus the generic and expiry commands.") { name in
         let names = ShapeTable.families.map(\.name)
         return names.contains(name) ? nil : "one of " + names.joined(separator: ", ")
     }
     let mode = Option(
         "mode", default: Mode.direct,
         help:
-            "What is compared: the state machine in this process, a node, a cluster of three through all nodes in turn; or nothing, "
-            + "and the state's digests are printed.")
+            "What to compare with Redis: the state machine in this process (direct), one kvd (node) or three (cluster). "
+            + "The mode digest compares nothing and prints the state's digest after each sequence.")
     let peer = Option<String>(
-        "peer", placeholder: "host:port", help: "A Redis that runs, which loses its data. Without it one is started."
+        "peer", placeholder: "host:port", help: "Use this Redis instead of starting one. All its data is deleted."
     ) {
         Address($0) == nil ? "HOST:PORT with a numeric host" : nil
     }
-    let fieldDeadlines = Flag(
-        "field-deadlines", help: "Draw HEXPIRE and its like, too: the peer must be Redis 7.4 or newer.")
-    let plant = Flag("plant", help: "Alter some replies. The exit code is then 0 if that is found, and 1 if not.")
-    let crowd = Flag(
-        "crowd",
+    let fieldTTLs = Flag(
+        "field-ttls", help: "Also test HEXPIRE and related commands. Needs Redis 7.4 or newer.")
+    let selfTest = Flag("self-test", help: "Corrupt some replies on purpose. Exits with 0 if that is detected, and 1 if not.")
+    let multiClient = Flag(
+        "multi-client",
         help:
-            "Several connections: transactions, commands that wait for data, and channels, against a node or with --mode cluster three."
+            "Test transactions, blocking commands and pub/sub on several connections. Runs in mode node or cluster."
     )
     let json = Flag("json", help: "Print the result as one JSON object; differences go to standard error.")
-    let pages = Flag("print-commands", help: "Print the reference of all commands (docs/reference/commands) and do nothing else.")
+    let pages = Flag("print-commands", help: "Print the command reference (docs/reference/commands) and exit.")
     let tool = ToolCommand<Int>(
         "kvdiff", abstract: "Runs generated commands against Coracle and a real Redis and compares every reply.",
-        discussion: "Exit codes: 0 no difference, 1 some, 64 wrong usage, 69 a server can't be started or is gone.",
+        discussion: "Exit codes: 0 no unexpected differences, 1 a sequence failed, 64 usage error, 69 a server is unavailable.",
         version: Version.line(program: "kvdiff"),
-        declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldDeadlines, plant, crowd, json, pages],
+        declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldTTLs, selfTest, multiClient, json, pages],
         action: 0)
-    switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
+    switch tool.parse(CommandLine.arguments.dropFirst().map { currentFlagName($0) }) {
     case .message(let text):
         print(text, terminator: "")
         return 0
@@ -163,11 +173,11 @@ func main() -> Int32 {
         request.jobs = values[jobs]
         request.mode = values[mode]
         request.peer = values[ifGiven: peer].flatMap { Address($0) }
-        request.options.includesFieldDeadlines = values[fieldDeadlines]
-        request.isPlanted = values[plant]
+        request.options.includesFieldDeadlines = values[fieldTTLs]
+        request.isSelfTest = values[selfTest]
         request.isJSON = values[json]
-        request.isCrowd = values[crowd]
-        if request.isCrowd { return compareCrowds(request) }
+        request.isMultiClient = values[multiClient]
+        if request.isMultiClient { return compareMultiClient(request) }
         if let assignment = Assignment.fromEnvironment() { return Worker.main(request, assignment) }
         return request.mode == .digest ? printDigests(request) : compare(request)
     }

@@ -14,10 +14,11 @@ struct DatabaseFuzz: FuzzTarget {
             let (_, words, reply) = drawn.next()
             if let problem = DrawnCommands.problem(reply) {
                 let text = words.map { escaped($0) }.joined(separator: " ")
-                return .bad("\(problem), after \(text)", input: reply)
+                return .failed("\(problem), after \(text)", input: reply)
             }
         }
         let again = drawn.replay()
-        return again.digest() == drawn.machine.digest() ? .good : .bad("the same entries give another state", input: [])
+        return again.digest() == drawn.machine.digest()
+            ? .passed : .failed("replaying the same entries gave a different state", input: [])
     }
 }

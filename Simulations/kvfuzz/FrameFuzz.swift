@@ -21,15 +21,15 @@ struct FrameFuzz: FuzzTarget {
         let limit = random.chance(1, in: 4) ? PeerFrame.helloBytesMax : 1 << 20
         let whole = bytes.withView { frames(in: $0, limit: limit) }
         // A prefix of the stream must give a prefix of the frames.
-        let cut = random.index(below: bytes.count + 1)
-        let part = bytes.withView { frames(in: $0.slice(0, cut), limit: limit) }
+        let prefixLength = random.index(below: bytes.count + 1)
+        let part = bytes.withView { frames(in: $0.slice(0, prefixLength), limit: limit) }
         for (index, frame) in part.frames.enumerated() {
             if index >= whole.frames.count || whole.frames[index] != frame {
-                return .bad("a cut stream gives other frames", input: bytes)
+                return .failed("a truncated stream decodes to different frames", input: bytes)
             }
         }
-        if let problem = whole.problem { return .bad(problem, input: bytes) }
-        return .good
+        if let problem = whole.problem { return .failed(problem, input: bytes) }
+        return .passed
     }
 
     /// The bytes of each frame up to the first invalid one, and the check that failed, if any.
@@ -51,37 +51,37 @@ struct FrameFuzz: FuzzTarget {
     }
 
     private func checkPayload(_ frame: PeerFrame) -> String? {
-        let again = ByteBuffer()
+        let reencoded = ByteBuffer()
         switch frame.type {
         case .hello:
             guard let hello = PeerHello(payload: frame.payload) else { return nil }
-            hello.encodeFrame(into: again)
-            let known = again.view.dropFirst(PeerFrame.headerBytes)
+            hello.encodeFrame(into: reencoded)
+            let known = reencoded.view.dropFirst(PeerFrame.headerBytes)
             return frame.payload.count >= known.count && frame.payload.slice(0, known.count).equals(known)
-                ? nil : "a hello encodes to other bytes"
+                ? nil : "a hello re-encodes to different bytes"
         case .raft:
             guard let message = MessageCodec.decode(frame.payload, from: NodeID(1), to: NodeID(2)) else { return nil }
-            MessageCodec.encode(message, into: again)
-            return again.view.equals(frame.payload) ? nil : "a message encodes to other bytes"
+            MessageCodec.encode(message, into: reencoded)
+            return reencoded.view.equals(frame.payload) ? nil : "a message re-encodes to different bytes"
         case .proposals:
             if frame.payload.count >= 8 { _ = CommandBatch.validateBatch(frame.payload.dropFirst(8)) }
             return nil
         case .snapshot:
             guard let message = SnapshotMessage.decode(frame.payload) else { return nil }
-            return message.encoded() == frame.payload.array ? nil : "a snapshot message encodes to other bytes"
+            return message.encoded() == frame.payload.array ? nil : "a snapshot message re-encodes to different bytes"
         case .stateFileRequest:
             guard let request = StateFileRequest(frame.payload) else { return nil }
-            request.encode(into: again)
-            return again.view.equals(frame.payload) ? nil : "a request for a state file encodes to other bytes"
+            request.encode(into: reencoded)
+            return reencoded.view.equals(frame.payload) ? nil : "a state file request re-encodes to different bytes"
         case .stateFilePiece:
             var reader = ByteReader(frame.payload)
-            guard let piece = StateFilePiece(&reader) else { return nil }
-            piece.encode(into: again)
-            let head = frame.payload.slice(0, again.count)
-            return again.view.equals(head) ? nil : "a piece of a state file encodes to other bytes"
+            guard let chunk = StateFilePiece(&reader) else { return nil }
+            chunk.encode(into: reencoded)
+            let head = frame.payload.slice(0, reencoded.count)
+            return reencoded.view.equals(head) ? nil : "a state file chunk re-encodes to different bytes"
         case .clientAddress:
             guard let address = ClientAddress(text: frame.payload.text) else { return nil }
-            return ClientAddress(text: address.text) == address ? nil : "a client address is written as another one"
+            return ClientAddress(text: address.text) == address ? nil : "a client address changed in a round trip"
         case .keyUsage:
             let execution: Execution = StateMachine(seed: 1).execution
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
@@ -91,7 +91,7 @@ struct FrameFuzz: FuzzTarget {
         }
     }
 
-    // MARK: making frames
+    // MARK: generating frames
 
     private func appendFrame(_ random: inout RandomGenerator, to stream: ByteBuffer) {
         switch random.index(below: 4) {

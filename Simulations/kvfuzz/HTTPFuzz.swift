@@ -23,24 +23,26 @@ struct HTTPFuzz: FuzzTarget {
             default: bytes.insert(contentsOf: bytes[at..<min(bytes.count, at + 1 + random.index(below: 64))], at: at)
             }
         }
-        var whole = HTTPRequestParser()
-        let outcome = bytes.withView { whole.next(in: $0) }
-        if let fault = HTTPFuzz.fault(outcome, count: bytes.count) { return .bad(fault, input: bytes) }
+        var unsplitParser = HTTPRequestParser()
+        let outcome = bytes.withView { unsplitParser.next(in: $0) }
+        if let problem = HTTPFuzz.problem(outcome, count: bytes.count) { return .failed(problem, input: bytes) }
         var parser = HTTPRequestParser()
-        var (count, cut) = (0, HTTPRequestParser.Outcome.incomplete)
-        while count < bytes.count, cut == .incomplete {
+        var (count, splitOutcome) = (0, HTTPRequestParser.Outcome.incomplete)
+        while count < bytes.count, splitOutcome == .incomplete {
             count = min(bytes.count, count + 1 + random.index(below: 40))
-            cut = bytes[..<count].withUnsafeBytes { parser.next(in: ByteView($0)) }
+            splitOutcome = bytes[..<count].withUnsafeBytes { parser.next(in: ByteView($0)) }
         }
-        return cut == outcome ? .good : .bad("in pieces the outcome is \(cut), and at once \(outcome)", input: bytes)
+        return splitOutcome == outcome
+            ? .passed : .failed("split input gives \(splitOutcome), but unsplit input gives \(outcome)", input: bytes)
     }
 
-    private static func fault(_ outcome: HTTPRequestParser.Outcome, count: Int) -> String? {
+    private static func problem(_ outcome: HTTPRequestParser.Outcome, count: Int) -> String? {
         switch outcome {
         case .request(let request):
             let isPath = request.path.hasPrefix("/") && request.path.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F && $0 != 0x3F }
-            return isPath ? nil : "the path \(request.path) is none"
-        case .incomplete: return count < HTTPRequestParser.headBytesMax ? nil : "\(count) bytes are no whole head yet"
+            return isPath ? nil : "an invalid path was accepted: \(request.path)"
+        case .incomplete:
+            return count < HTTPRequestParser.headBytesMax ? nil : "the head is still incomplete after \(count) bytes"
         case .refusal: return nil
         }
     }

@@ -10,7 +10,7 @@ import Storage
 /// operations, with the same content.
 struct LogFuzz: FuzzTarget {
     private var logs: [BaseLog] = []
-    private var described = ""
+    private var damageDescription = ""
 
     init() {
         for variant in 0..<4 { logs.append(BaseLog(variant: variant)) }
@@ -19,7 +19,7 @@ struct LogFuzz: FuzzTarget {
     mutating func run(_ random: inout RandomGenerator) -> FuzzVerdict {
         let base = logs[random.index(below: logs.count)]
         let disk = FuzzDisk(base.files)
-        described = "log \(base.variant)"
+        damageDescription = "log \(base.variant)"
         let isForged = random.chance(1, in: 3)
         let count = random.chance(1, in: 2) ? 1 : 1 + random.index(below: 4)
         var isOneBlock = !isForged && count == 1
@@ -31,9 +31,9 @@ struct LogFuzz: FuzzTarget {
             }
         }
         if let failure = verify(base, disk, isForged: isForged, isOneBlock: isOneBlock) {
-            return .bad(failure, input: Array(described.utf8))
+            return .failed(failure, input: Array(damageDescription.utf8))
         }
-        return .good
+        return .passed
     }
 
     // MARK: Damage
@@ -52,22 +52,22 @@ struct LogFuzz: FuzzTarget {
         let near = min(size - 1, block + random.index(below: random.chance(3, in: 4) ? 400 : 4096))
         switch random.next(below: 10) {
         case 0..<4:
-            described += "; flip \(name) \(near)"
+            damageDescription += "; flip \(name) \(near)"
             disk.files[name]?[near] ^= 1 << UInt8(random.index(below: 8))
             return true
         case 4:
             let length = min(1 + random.index(below: 600), block + 4096 - near, size - near)
-            described += "; noise \(name) \(near) \(length)"
+            damageDescription += "; noise \(name) \(near) \(length)"
             for offset in near..<max(near, near + length) { disk.files[name]?[offset] = UInt8(truncatingIfNeeded: random.next()) }
             return true
         case 5:
-            described += "; zero \(name) \(block)"
+            damageDescription += "; zero \(name) \(block)"
             for offset in block..<min(size, block + 4096) { disk.files[name]?[offset] = 0 }
             return true
         case 6:
             let other = names[random.index(below: names.count)]
             let source = random.index(below: max(1, (disk.files[other]?.count ?? 0) / 4096)) * 4096
-            described += "; copy \(other) \(source) to \(name) \(block)"
+            damageDescription += "; copy \(other) \(source) to \(name) \(block)"
             let copied = (disk.files[other] ?? []).dropFirst(source).prefix(min(4096, size - block))
             disk.files[name]?.replaceSubrange(block..<block + copied.count, with: copied)
             return true
@@ -81,21 +81,21 @@ struct LogFuzz: FuzzTarget {
         switch random.next(below: 4) {
         case 0:
             let count = random.index(below: size)
-            described += "; cut \(name) to \(count)"
+            damageDescription += "; truncate \(name) to \(count)"
             disk.files[name]?.removeLast(size - count)
         case 1:
-            described += "; remove \(name)"
+            damageDescription += "; remove \(name)"
             disk.files[name] = nil
         case 2:
             let other = names[random.index(below: names.count)]
-            described += "; swap \(name) and \(other)"
+            damageDescription += "; swap \(name) and \(other)"
             let kept = disk.files[name]
             disk.files[name] = disk.files[other]
             disk.files[other] = kept
         default:
             let digits = String(random.next() >> random.next(below: 64), radix: 16)
             let other = "log-" + String(repeating: "0", count: 16 - digits.utf8.count) + digits
-            described += "; copy \(name) as \(other)"
+            damageDescription += "; copy \(name) as \(other)"
             disk.files[other] = disk.files[name]
         }
         return false
@@ -105,25 +105,26 @@ struct LogFuzz: FuzzTarget {
 
     /// Changes a field of a header or a WAL record, and recomputes all checksums.
     private mutating func forge(_ base: BaseLog, _ disk: FuzzDisk, _ random: inout RandomGenerator) {
-        let place = base.places[random.index(below: base.places.count)]
-        guard var bytes = disk.files[place.file] else { return }
+        let location = base.locations[random.index(below: base.locations.count)]
+        guard var bytes = disk.files[location.file] else { return }
         let width = [1, 4, 8][random.index(below: 3)]
         let field = [4, 8, 12, 16, 24, 28, 32, 36, 40, 48, 56][random.index(below: 11)]
         let values: [UInt64] = [0, 1, 2, random.next(below: 100), random.next(), 1 << 62, .max - 1, .max]
         let value = values[random.index(below: values.count)]
-        described += "; forge \(place.kind) of \(place.file) at \(place.offset)+\(field), \(width) bytes, \(value)"
-        for byte in 0..<width where place.offset + field + byte < bytes.count {
-            bytes[place.offset + field + byte] = UInt8(truncatingIfNeeded: value >> UInt64(8 * byte))
+        damageDescription +=
+            "; forge \(location.kind) of \(location.file) at \(location.offset)+\(field), \(width) bytes, \(value)"
+        for byte in 0..<width where location.offset + field + byte < bytes.count {
+            bytes[location.offset + field + byte] = UInt8(truncatingIfNeeded: value >> UInt64(8 * byte))
         }
-        switch place.kind {
-        case .segment: LogFuzz.store(LogFuzz.sum(bytes, 0, 64, 0), in: &bytes, at: 64)
-        case .frame: base.reseal(&bytes, frame: place.offset, keepsRecords: true)
-        default: base.reseal(&bytes, frame: place.frame, keepsRecords: false)
+        switch location.kind {
+        case .segment: LogFuzz.store(LogFuzz.checksum(bytes, 0, 64, 0), in: &bytes, at: 64)
+        case .frame: base.reseal(&bytes, frame: location.offset, keepsRecords: true)
+        default: base.reseal(&bytes, frame: location.frame, keepsRecords: false)
         }
-        disk.files[place.file] = bytes
+        disk.files[location.file] = bytes
     }
 
-    static func sum(_ bytes: [UInt8], _ offset: Int, _ count: Int, _ seed: UInt32) -> UInt32 {
+    static func checksum(_ bytes: [UInt8], _ offset: Int, _ count: Int, _ seed: UInt32) -> UInt32 {
         bytes.withView { CRC32C.checksum($0.slice(offset, count), continuing: seed) }
     }
 
@@ -135,20 +136,20 @@ struct LogFuzz: FuzzTarget {
 
     private func verify(_ base: BaseLog, _ disk: FuzzDisk, isForged: Bool, isOneBlock: Bool) -> String? {
         var visitor = DigestVisitor()
-        var refusal: StorageError?
+        var recoveryError: StorageError?
         var log: WriteAheadLog?
         do {
             log = try WriteAheadLog.recover(
                 from: disk, identity: BaseLog.identity, options: BaseLog.options, visitor: &visitor
             ).log
         } catch {
-            refusal = error
+            recoveryError = error
         }
-        var places = 0
+        var locations = 0
         do {
-            let said = try LogInspector.inspect(disk, identity: BaseLog.identity) { _ in places += 1 }
-            if said != refusal {
-                return "recovery says \(String(describing: refusal)), the inspector \(String(describing: said))"
+            let inspectorError = try LogInspector.inspect(disk, identity: BaseLog.identity) { _ in locations += 1 }
+            if inspectorError != recoveryError {
+                return "recovery: \(String(describing: recoveryError)); inspector: \(String(describing: inspectorError))"
             }
         } catch {
             return "the inspector failed: \(error)"
@@ -156,11 +157,11 @@ struct LogFuzz: FuzzTarget {
         guard let log else { return nil }
         if !isForged {
             guard base.digests.starts(with: visitor.digests) || base.digests.count < visitor.digests.count else {
-                return "what was accepted is not a prefix of what was written"
+                return "the recovered records are not a prefix of the written records"
             }
-            if visitor.digests.count > base.digests.count { return "more was found than was written" }
+            if visitor.digests.count > base.digests.count { return "more records were recovered than written" }
             if isOneBlock, visitor.digests.count < base.digests.count - base.lastFrameRecords {
-                return "one damaged block cost \(base.digests.count - visitor.digests.count) records"
+                return "one damaged block lost \(base.digests.count - visitor.digests.count) records"
             }
         }
         var operations: [DiskOperation] = []
@@ -170,10 +171,12 @@ struct LogFuzz: FuzzTarget {
         do {
             _ = try WriteAheadLog.recover(from: disk, identity: BaseLog.identity, options: BaseLog.options, visitor: &again)
         } catch {
-            return "it was accepted, and after the first operations refused: \(error)"
+            return "the log was accepted, but rejected after recovery's first disk operations: \(error)"
         }
         // The first operations remove segments that a compaction had released, and their records with them.
-        if !base.isCompacted, !isForged, again.digests != visitor.digests { return "the second recovery found something else" }
+        if !base.isCompacted, !isForged, again.digests != visitor.digests {
+            return "the second recovery returned different records"
+        }
         return nil
     }
 }
@@ -184,7 +187,7 @@ struct BaseLog {
     static let options = LogOptions(segmentBytes: 16 << 10, recycledSegmentsMax: 2, frameBytesMax: 8 << 10)
 
     /// A header or WAL record that can be forged.
-    struct Place {
+    struct Location {
         var kind: InspectedRecord.Kind
         var file: String
         var offset: Int
@@ -194,7 +197,7 @@ struct BaseLog {
 
     let variant: Int
     private(set) var files: [String: [UInt8]] = [:]
-    private(set) var places: [Place] = []
+    private(set) var locations: [Location] = []
     /// The checksum of every WAL record, in order.
     private(set) var digests: [UInt32] = []
     private(set) var lastFrameRecords = 0
@@ -215,9 +218,9 @@ struct BaseLog {
         do {
             try write(on: disk)
             files = disk.files
-            try survey(disk)
+            try findLocations(disk)
         } catch {
-            unreachable("a sound log is accepted: \(error)")
+            unreachable("a valid log is accepted: \(error)")
         }
     }
 
@@ -228,7 +231,7 @@ struct BaseLog {
         ).log
         var operations: [DiskOperation] = []
         var durable: [WriteAheadLog.Durable] = []
-        func settle() {
+        func flushAll() {
             _ = log.flush(into: &operations)
             while !operations.isEmpty {
                 let operation = operations.removeFirst()
@@ -249,20 +252,20 @@ struct BaseLog {
                         sequence: turn, hardState: HardState(term: Term(turn), vote: NodeID(1)), entries: entries,
                         commitHint: LogIndex(turn - 1)), group: group)
             }
-            settle()
+            flushAll()
         }
         if variant == 2 {
             for group in [GroupID.first, GroupID(3)] { log.compact(group: group, through: LogIndex(7), term: Term(7)) }
-            settle()
+            flushAll()
         }
         if variant == 3 { log.seal() }
-        settle()
+        flushAll()
     }
 
-    private mutating func survey(_ disk: FuzzDisk) throws(StorageError) {
+    private mutating func findLocations(_ disk: FuzzDisk) throws(StorageError) {
         var found: [InspectedRecord] = []
-        let refusal = try LogInspector.inspect(disk, identity: BaseLog.identity) { found.append($0) }
-        check(refusal == nil, "a sound log is accepted")
+        let recoveryError = try LogInspector.inspect(disk, identity: BaseLog.identity) { found.append($0) }
+        check(recoveryError == nil, "a valid log is accepted")
         var frame = 0
         for record in found where record.verdict == .good {
             if record.kind == .frame {
@@ -271,7 +274,7 @@ struct BaseLog {
             } else if record.kind != .segment {
                 lastFrameRecords += 1
             }
-            places.append(Place(kind: record.kind, file: record.file, offset: record.offset, frame: frame))
+            locations.append(Location(kind: record.kind, file: record.file, offset: record.offset, frame: frame))
         }
         var visitor = DigestVisitor()
         _ = try WriteAheadLog.recover(from: disk, identity: BaseLog.identity, options: BaseLog.options, visitor: &visitor)
@@ -287,13 +290,13 @@ struct BaseLog {
             let end = min(offset + integer(start + 28), bytes.count)
             while offset + 32 <= end {
                 let size = 32 + min(integer(offset + 4), end - offset - 32)
-                LogFuzz.store(LogFuzz.sum(bytes, offset + 4, size - 4, recordSeed), in: &bytes, at: offset)
+                LogFuzz.store(LogFuzz.checksum(bytes, offset + 4, size - 4, recordSeed), in: &bytes, at: offset)
                 sums += bytes[offset..<offset + 4]
                 offset += (size + 7) & ~7
             }
-            LogFuzz.store(LogFuzz.sum(sums, 0, sums.count, 0), in: &bytes, at: start + 40)
+            LogFuzz.store(LogFuzz.checksum(sums, 0, sums.count, 0), in: &bytes, at: start + 40)
         }
-        LogFuzz.store(LogFuzz.sum(bytes, start, 44, frameSeed), in: &bytes, at: start + 44)
+        LogFuzz.store(LogFuzz.checksum(bytes, start, 44, frameSeed), in: &bytes, at: start + 44)
     }
 }
 
@@ -327,24 +330,24 @@ private struct DigestVisitor: RecoveryVisitor {
     var digests: [UInt32] = []
     private let buffer = ByteBuffer(capacity: 64)
 
-    private mutating func take(_ numbers: [UInt64], _ payload: ByteView = .empty) {
+    private mutating func addDigest(_ numbers: [UInt64], _ payload: ByteView = .empty) {
         buffer.removeAll()
         for number in numbers { buffer.append(integer: number) }
         digests.append(CRC32C.checksum(payload, continuing: CRC32C.checksum(buffer.view)))
     }
     mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Entry.Kind, payload: ByteView) {
-        take([1, UInt64(group.rawValue), index.rawValue, term.rawValue, UInt64(kind.rawValue)], payload)
+        addDigest([1, UInt64(group.rawValue), index.rawValue, term.rawValue, UInt64(kind.rawValue)], payload)
     }
     mutating func hardState(group: GroupID, _ state: HardState) {
-        take([2, UInt64(group.rawValue), state.term.rawValue, UInt64(state.vote?.rawValue ?? 0)])
+        addDigest([2, UInt64(group.rawValue), state.term.rawValue, UInt64(state.vote?.rawValue ?? 0)])
     }
-    mutating func commitHint(group: GroupID, index: LogIndex) { take([3, UInt64(group.rawValue), index.rawValue]) }
+    mutating func commitHint(group: GroupID, index: LogIndex) { addDigest([3, UInt64(group.rawValue), index.rawValue]) }
     mutating func base(group: GroupID, index: LogIndex, term: Term) {
-        take([4, UInt64(group.rawValue), index.rawValue, term.rawValue])
+        addDigest([4, UInt64(group.rawValue), index.rawValue, term.rawValue])
     }
     mutating func restart(group: GroupID, index: LogIndex, term: Term) {
-        take([6, UInt64(group.rawValue), index.rawValue, term.rawValue])
+        addDigest([6, UInt64(group.rawValue), index.rawValue, term.rawValue])
     }
-    mutating func incarnation(_ incarnation: Incarnation) { take([5, incarnation.rawValue]) }
+    mutating func incarnation(_ incarnation: Incarnation) { addDigest([5, incarnation.rawValue]) }
     mutating func progress(bytesDone: Int, bytesTotal: Int) {}
 }

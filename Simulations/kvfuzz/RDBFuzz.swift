@@ -27,17 +27,17 @@ struct RDBFuzz: FuzzTarget {
         version = random.chance(1, in: 16) ? 80 : 12
         var body =
             version == 80
-            ? RDBForms.valkeyHash(&random, 1 + random.index(below: 8), isForged: isForged) : value(&random)
+            ? RDBBuilder.valkeyHash(&random, 1 + random.index(below: 8), isForged: isForged) : value(&random)
         let isDamaged = random.chance(3, in: 4)
         if isDamaged { mutate(&body, &random) }
-        let (problem, isTaken) = check(body)
-        if let problem { return .bad(problem, input: body) }
-        if !isDamaged && !isForged && !isTaken { return .bad("a sound value is refused", input: body) }
-        return .good
+        let (problem, isAccepted) = check(body)
+        if let problem { return .failed(problem, input: body) }
+        if !isDamaged && !isForged && !isAccepted { return .failed("a valid value was rejected", input: body) }
+        return .passed
     }
 
     /// Reads a type and a value. Returns the check that failed, if any, and whether the value was accepted.
-    private func check(_ body: [UInt8]) -> (problem: String?, isTaken: Bool) {
+    private func check(_ body: [UInt8]) -> (problem: String?, isAccepted: Bool) {
         body.withView { view in
             let reader = RDBReader(view)
             return withExtendedLifetime(reader) {
@@ -45,37 +45,38 @@ struct RDBFuzz: FuzzTarget {
                     return (nil, false)
                 }
                 guard case .collection(let collection) = value else { return (nil, true) }
-                if collection.count == 0 && !collection.staysEmpty { return ("an empty collection is taken", true) }
+                if collection.count == 0 && !collection.staysEmpty { return ("an empty collection was accepted", true) }
                 if collection.memoryBytes > 1024 + 100 * (view.count + collection.count) {
-                    return ("\(view.count) bytes take \(collection.memoryBytes)", true)
+                    return ("\(view.count) bytes of input use \(collection.memoryBytes) bytes of memory", true)
                 }
-                return (checkAgain(collection), true)
+                return (checkRoundTrip(collection), true)
             }
         }
     }
 
     /// Checks that an accepted value is unchanged after being written and read.
-    private func checkAgain(_ collection: CollectionValue) -> String? {
-        let again = ByteBuffer()
-        RDBEncoder(again).append(collection)
-        let reader = RDBReader(again.view)
+    private func checkRoundTrip(_ collection: CollectionValue) -> String? {
+        let reencoded = ByteBuffer()
+        RDBEncoder(reencoded).append(collection)
+        let reader = RDBReader(reencoded.view)
         guard case .collection(let second)? = try? DumpPayload.value(reader, seed: 7, limits: limits) else {
-            return "what was written is not read again"
+            return "a re-encoded value was rejected"
         }
         // For streams, the time when a consumer was last active is not written.
         if collection.staysEmpty {
             let third = ByteBuffer()
             RDBEncoder(third).append(second)
-            return third.view.equals(again.view) ? nil : "the same stream is written differently"
+            return third.view.equals(reencoded.view) ? nil : "a stream's encoding changed in a round trip"
         }
-        if second.digest(seed: 1) != collection.digest(seed: 1) { return "what was written is read as something else" }
+        if second.digest(seed: 1) != collection.digest(seed: 1) { return "a value changed in a round trip" }
         let third = ByteBuffer()
         RDBEncoder(third).append(second)
         // Redis 7.0 has no listpack sets, so one is written member by member, and its integers come back sorted.
         let keepsOrder = Swift.type(of: collection).type != .set || collection.encodingName.description != "listpack"
-        if keepsOrder && second.encodingName.description == collection.encodingName.description && !third.view.equals(again.view)
+        if keepsOrder && second.encodingName.description == collection.encodingName.description
+            && !third.view.equals(reencoded.view)
         {
-            return "the same value is written differently"
+            return "a value's encoding changed in a round trip"
         }
         return nil
     }
@@ -110,53 +111,55 @@ struct RDBFuzz: FuzzTarget {
             }
             return nil
         }
-        if !isDamaged && keys != count { return .bad("a sound file has \(count) keys, and \(keys ?? -1) are read", input: file) }
-        return .good
+        if !isDamaged && keys != count { return .failed("read \(keys ?? -1) keys from a valid file with \(count)", input: file) }
+        return .passed
     }
 
-    // MARK: making values
+    // MARK: generating values
 
     private func value(_ random: inout RandomGenerator) -> [UInt8] {
         let count = 1 + random.index(below: random.chance(1, in: 20) ? 200 : 8)
         switch random.index(below: 19) {
-        case 17, 18: return RDBForms.hashWithDeadlines(&random, count, isForged: isForged)
-        case 15, 16: return RDBForms.stream(&random, nodes: random.index(below: 4), isForged: isForged)
+        case 17, 18: return RDBBuilder.hashWithDeadlines(&random, count, isForged: isForged)
+        case 15, 16: return RDBBuilder.stream(&random, nodes: random.index(below: 4), isForged: isForged)
         case 0:
-            let text = RDBForms.elements(&random, 1, distinct: false)[0]
-            return [0] + RDBForms.string(text, &random)
-        case 1: return [1] + strings(RDBForms.elements(&random, count, distinct: false), per: 1, &random)
-        case 2: return [2] + strings(RDBForms.elements(&random, count, distinct: !isForged), per: 1, &random)
+            let text = RDBBuilder.elements(&random, 1, distinct: false)[0]
+            return [0] + RDBBuilder.string(text, &random)
+        case 1: return [1] + strings(RDBBuilder.elements(&random, count, distinct: false), per: 1, &random)
+        case 2: return [2] + strings(RDBBuilder.elements(&random, count, distinct: !isForged), per: 1, &random)
         case 3: return sortedSet(&random, count, isBinary: false)
-        case 4: return [4] + strings(RDBForms.elements(&random, pairs(count, &random), distinct: !isForged), per: 2, &random)
+        case 4: return [4] + strings(RDBBuilder.elements(&random, pairs(count, &random), distinct: !isForged), per: 2, &random)
         case 5: return sortedSet(&random, count, isBinary: true)
         case 6:
-            return [9] + wrapped(RDBForms.zipmap(RDBForms.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
-        case 7: return [10] + wrapped(RDBForms.ziplist(RDBForms.elements(&random, count, distinct: false)), &random)
+            return [9]
+                + wrapped(RDBBuilder.zipmap(RDBBuilder.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
+        case 7: return [10] + wrapped(RDBBuilder.ziplist(RDBBuilder.elements(&random, count, distinct: false)), &random)
         case 8:
             let values = (0..<count).map { _ in Int64(bitPattern: random.next()) >> Int64(random.index(below: 60)) }
-            return [11] + wrapped(RDBForms.intset(Array(Set(values)).sorted()), &random)
-        case 9: return [12] + wrapped(RDBForms.ziplist(scored(&random, count)), &random)
+            return [11] + wrapped(RDBBuilder.intset(Array(Set(values)).sorted()), &random)
+        case 9: return [12] + wrapped(RDBBuilder.ziplist(scored(&random, count)), &random)
         case 10:
             return [13]
-                + wrapped(RDBForms.ziplist(RDBForms.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
+                + wrapped(RDBBuilder.ziplist(RDBBuilder.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
         case 11:
             return [14]
                 + nodes(&random) { random in
-                    wrapped(RDBForms.ziplist(RDBForms.elements(&random, 1 + random.index(below: 8), distinct: false)), &random)
+                    wrapped(
+                        RDBBuilder.ziplist(RDBBuilder.elements(&random, 1 + random.index(below: 8), distinct: false)), &random)
                 }
         case 12:
             return [16]
-                + wrapped(RDBForms.listpack(RDBForms.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
-        case 13: return [17] + wrapped(RDBForms.listpack(scored(&random, count)), &random)
+                + wrapped(RDBBuilder.listpack(RDBBuilder.elements(&random, pairs(count, &random), distinct: !isForged)), &random)
+        case 13: return [17] + wrapped(RDBBuilder.listpack(scored(&random, count)), &random)
         default:
             if random.chance(1, in: 3) {
-                return [20] + wrapped(RDBForms.listpack(RDBForms.elements(&random, count, distinct: !isForged)), &random)
+                return [20] + wrapped(RDBBuilder.listpack(RDBBuilder.elements(&random, count, distinct: !isForged)), &random)
             }
             return [18]
                 + nodes(&random) { random in
-                    let elements = RDBForms.elements(&random, 1 + random.index(below: 8), distinct: false)
-                    if random.chance(1, in: 3) { return [1] + RDBForms.string(elements[0], &random) }
-                    return [2] + wrapped(RDBForms.listpack(elements), &random)
+                    let elements = RDBBuilder.elements(&random, 1 + random.index(below: 8), distinct: false)
+                    if random.chance(1, in: 3) { return [1] + RDBBuilder.string(elements[0], &random) }
+                    return [2] + wrapped(RDBBuilder.listpack(elements), &random)
                 }
         }
     }
@@ -166,17 +169,17 @@ struct RDBFuzz: FuzzTarget {
         2 * count - (isForged && random.chance(1, in: 2) ? 1 : 0)
     }
 
-    private func wrapped(_ bytes: [UInt8], _ random: inout RandomGenerator) -> [UInt8] { RDBForms.string(bytes, &random) }
+    private func wrapped(_ bytes: [UInt8], _ random: inout RandomGenerator) -> [UInt8] { RDBBuilder.string(bytes, &random) }
 
     private func strings(_ elements: [[UInt8]], per: Int, _ random: inout RandomGenerator) -> [UInt8] {
-        var out = RDBForms.length(elements.count / per, &random)
-        for element in elements { out += RDBForms.string(element, &random) }
+        var out = RDBBuilder.length(elements.count / per, &random)
+        for element in elements { out += RDBBuilder.string(element, &random) }
         return out
     }
 
     private func nodes(_ random: inout RandomGenerator, _ node: (inout RandomGenerator) -> [UInt8]) -> [UInt8] {
         let count = 1 + random.index(below: 4)
-        var out = RDBForms.length(count, &random)
+        var out = RDBBuilder.length(count, &random)
         for _ in 0..<count { out += node(&random) }
         return out
     }
@@ -191,16 +194,16 @@ struct RDBFuzz: FuzzTarget {
     }
 
     private func scored(_ random: inout RandomGenerator, _ count: Int) -> [[UInt8]] {
-        RDBForms.elements(&random, count, distinct: !isForged).flatMap { [$0, Array(score(&random).utf8)] }
+        RDBBuilder.elements(&random, count, distinct: !isForged).flatMap { [$0, Array(score(&random).utf8)] }
     }
 
     private func sortedSet(_ random: inout RandomGenerator, _ count: Int, isBinary: Bool) -> [UInt8] {
-        var out: [UInt8] = [isBinary ? 5 : 3] + RDBForms.length(count, &random)
-        for member in RDBForms.elements(&random, count, distinct: !isForged) {
-            out += RDBForms.string(member, &random)
+        var out: [UInt8] = [isBinary ? 5 : 3] + RDBBuilder.length(count, &random)
+        for member in RDBBuilder.elements(&random, count, distinct: !isForged) {
+            out += RDBBuilder.string(member, &random)
             let score = score(&random)
             if isBinary {
-                out += RDBForms.littleEndian((Double(score) ?? 0).bitPattern, 8)
+                out += RDBBuilder.littleEndian((Double(score) ?? 0).bitPattern, 8)
             } else if score.hasSuffix("inf") {
                 out.append(score.hasPrefix("-") ? 255 : 254)
             } else {

@@ -8,12 +8,12 @@ import RESP
 struct RESPFuzz: FuzzTarget {
     private let input = ByteBuffer(capacity: 1024)
     private let feed = ByteBuffer(capacity: 1024)
-    private let whole = ByteBuffer(capacity: 1024)
-    private let cut = ByteBuffer(capacity: 1024)
-    private let again = ByteBuffer(capacity: 1024)
+    private let unsplitOutcomes = ByteBuffer(capacity: 1024)
+    private let splitOutcomes = ByteBuffer(capacity: 1024)
+    private let reparsedOutcomes = ByteBuffer(capacity: 1024)
     private let encoded = ByteBuffer(capacity: 1024)
     private let arguments = Arguments()
-    private let pieces = ByteBuffer(capacity: 1024)
+    private let argumentBytes = ByteBuffer(capacity: 1024)
 
     init() {}
 
@@ -29,7 +29,7 @@ struct RESPFuzz: FuzzTarget {
         return checkRequests(&random)
     }
 
-    // MARK: making inputs
+    // MARK: generating inputs
 
     private func generateRequests(_ random: inout RandomGenerator) {
         if random.chance(1, in: 16) {
@@ -45,10 +45,10 @@ struct RESPFuzz: FuzzTarget {
             let writer = CommandWriter(input)
             writer.begin(count)
             for _ in 0..<count {
-                pieces.removeAll()
+                argumentBytes.removeAll()
                 let length = random.chance(1, in: 32) ? random.index(below: 400) : random.index(below: 12)
-                for _ in 0..<length { pieces.append(byte: UInt8(truncatingIfNeeded: random.next())) }
-                writer.argument(pieces.view)
+                for _ in 0..<length { argumentBytes.append(byte: UInt8(truncatingIfNeeded: random.next())) }
+                writer.argument(argumentBytes.view)
             }
         }
     }
@@ -121,37 +121,45 @@ struct RESPFuzz: FuzzTarget {
             limits.inlineBytesMax = 20
             limits.queryBufferMax = 600
         }
-        whole.removeAll()
-        cut.removeAll()
+        unsplitOutcomes.removeAll()
+        splitOutcomes.removeAll()
         encoded.removeAll()
-        if let problem = parse(input.view, limits, piece: { input.count }, into: whole, encoding: true) { return bad(problem) }
+        if let problem = parse(input.view, limits, chunkSize: { input.count }, into: unsplitOutcomes, encoding: true) {
+            return failed(problem)
+        }
         // Chunk sizes range from single bytes to the whole input.
-        let most = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
-        if let problem = parse(input.view, limits, piece: { 1 + random.index(below: most) }, into: cut, encoding: false) {
-            return bad(problem)
+        let chunkSizeMax = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
+        if let problem = parse(
+            input.view, limits, chunkSize: { 1 + random.index(below: chunkSizeMax) }, into: splitOutcomes, encoding: false)
+        {
+            return failed(problem)
         }
-        if !whole.view.equals(cut.view) { return bad("a request's outcome depends on how it was cut") }
-        again.removeAll()
-        if let problem = parse(encoded.view, RequestLimits(), piece: { encoded.count }, into: again, encoding: false) {
-            return bad(problem)
+        if !unsplitOutcomes.view.equals(splitOutcomes.view) {
+            return failed("parsing a request depends on how the input is split")
         }
-        return .good
+        reparsedOutcomes.removeAll()
+        if let problem = parse(
+            encoded.view, RequestLimits(), chunkSize: { encoded.count }, into: reparsedOutcomes, encoding: false)
+        {
+            return failed(problem)
+        }
+        return .passed
     }
 
-    private func bad(_ problem: String) -> FuzzVerdict { .bad(problem, input: input.view.array) }
+    private func failed(_ problem: String) -> FuzzVerdict { .failed(problem, input: input.view.array) }
 
     /// Parses `bytes` in chunks and records all outcomes. With `encoding`, each command is also encoded and parsed again, and
     /// must give the same arguments.
     private func parse(
-        _ bytes: ByteView, _ limits: RequestLimits, piece: () -> Int, into outcomes: ByteBuffer, encoding: Bool
+        _ bytes: ByteView, _ limits: RequestLimits, chunkSize: () -> Int, into outcomes: ByteBuffer, encoding: Bool
     ) -> String? {
         var parser = RequestParser(limits: limits)
         feed.removeAll()
-        var given = 0
-        while given < bytes.count {
-            let size = min(bytes.count - given, max(1, piece()))
-            feed.append(bytes.slice(given, size))
-            given += size
+        var offset = 0
+        while offset < bytes.count {
+            let size = min(bytes.count - offset, max(1, chunkSize()))
+            feed.append(bytes.slice(offset, size))
+            offset += size
             reading: while true {
                 switch parser.next(in: feed.view, arguments: arguments) {
                 case .command(let consumed):
@@ -162,14 +170,14 @@ struct RESPFuzz: FuzzTarget {
                         outcomes.append(integer: UInt32(arguments[index].count))
                         outcomes.append(arguments[index])
                     }
-                    if encoding, let problem = encodeAgain(outcomes.view.dropFirst(start)) { return problem }
+                    if encoding, let problem = checkRoundTrip(outcomes.view.dropFirst(start)) { return problem }
                     feed.consume(consumed)
                 case .empty(let consumed):
                     if consumed <= 0 || consumed > feed.count { return "consumed \(consumed) of \(feed.count) bytes" }
                     outcomes.append(byte: 2)
                     feed.consume(consumed)
                 case .incomplete(let need):
-                    if need <= feed.count { return "asks for \(need) bytes and has \(feed.count)" }
+                    if need <= feed.count { return "the parser asks for \(need) bytes but already has \(feed.count)" }
                     break reading
                 case .failure(let error):
                     outcomes.append(byte: 3)
@@ -181,17 +189,17 @@ struct RESPFuzz: FuzzTarget {
         return nil
     }
 
-    private func encodeAgain(_ outcome: ByteView) -> String? {
+    private func checkRoundTrip(_ outcome: ByteView) -> String? {
         let start = encoded.count
         CommandWriter(encoded).command(arguments)
         var parser = RequestParser()
         let copy = Arguments()
         let written = encoded.view.dropFirst(start)
         guard parser.next(in: written, arguments: copy) == .command(consumed: written.count), copy.count == arguments.count else {
-            return "a command does not parse when written again"
+            return "a re-encoded command does not parse"
         }
         for index in 0..<copy.count where !copy[index].equals(arguments[index]) {
-            return "argument \(index) changes when written and parsed again"
+            return "argument \(index) changed in a round trip"
         }
         return nil
     }
@@ -204,46 +212,48 @@ struct RESPFuzz: FuzzTarget {
             limits.lineBytesMax = 30
             limits.elementsMax = 3
         }
-        var (replies, error, ends) = read(limits, piece: { input.count })
-        let most = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
-        let (cutReplies, cutError, cutEnds) = read(limits, piece: { 1 + random.index(below: most) })
+        var (replies, error, ends) = read(limits, chunkSize: { input.count })
+        let chunkSizeMax = 1 + random.index(below: random.chance(1, in: 4) ? 1 : max(1, input.count))
+        let (splitReplies, splitError, splitEnds) = read(limits, chunkSize: { 1 + random.index(below: chunkSizeMax) })
         // Compare as text, because NaN is not equal to itself.
-        if "\(replies)" != "\(cutReplies)" || error != cutError || ends != cutEnds {
-            return bad("a reply's outcome depends on how it was cut")
+        if "\(replies)" != "\(splitReplies)" || error != splitError || ends != splitEnds {
+            return failed("parsing a reply depends on how the input is split")
         }
-        if error != nil { return .good }
+        if error != nil { return .passed }
         var scanner = ReplyScanner()
         var rest = input.view
         while case .reply(let consumed, let isError) = scanner.next(in: rest) {
-            if replies.isEmpty { return bad("the scanner finds a reply where the parser finds none") }
+            if replies.isEmpty { return failed("the scanner finds a reply where the parser finds none") }
             let reply = replies.removeFirst()
             if case .attributed = reply {
             } else if reply.isError != isError {
-                return bad("the scanner takes an error for something else")
+                return failed("the scanner and the parser disagree on whether a reply is an error")
             }
             rest = rest.dropFirst(consumed)
-            if input.count - rest.count != ends.removeFirst() { return bad("the scanner finds another end") }
+            if input.count - rest.count != ends.removeFirst() {
+                return failed("the scanner and the parser disagree on where a reply ends")
+            }
         }
-        return replies.isEmpty ? .good : bad("the scanner misses a reply")
+        return replies.isEmpty ? .passed : failed("the scanner misses a reply")
     }
 
     /// The replies, the error that ended them, and the end offset of each.
-    private func read(_ limits: ReplyLimits, piece: () -> Int) -> ([Reply], ReplyError?, [Int]) {
+    private func read(_ limits: ReplyLimits, chunkSize: () -> Int) -> ([Reply], ReplyError?, [Int]) {
         var parser = ReplyParser(limits: limits)
         var replies: [Reply] = []
         var ends: [Int] = []
         feed.removeAll()
-        var given = 0
-        while given < input.count {
-            let size = min(input.count - given, max(1, piece()))
-            feed.append(input.view.slice(given, size))
-            given += size
+        var offset = 0
+        while offset < input.count {
+            let size = min(input.count - offset, max(1, chunkSize()))
+            feed.append(input.view.slice(offset, size))
+            offset += size
             reading: while true {
                 switch parser.next(in: feed.view) {
                 case .reply(let reply, let consumed):
                     feed.consume(consumed)
                     replies.append(reply)
-                    ends.append(given - feed.count)
+                    ends.append(offset - feed.count)
                 case .incomplete(let consumed, _):
                     feed.consume(consumed)
                     break reading

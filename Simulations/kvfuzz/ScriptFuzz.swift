@@ -17,7 +17,7 @@ struct ScriptFuzz: FuzzTarget {
         return limits
     }()
     /// The last native function may exceed the limit by its work on one string, because that work is counted afterwards.
-    private static let instructionsAbove = limits.stringBytesMax / 4
+    private static let instructionOvershootMax = limits.stringBytesMax / 4
     /// Memory in use may include garbage and the string that a function is about to create.
     private static let bytesMax = limits.bytesMax + 3 * limits.stringBytesMax
 
@@ -31,23 +31,25 @@ struct ScriptFuzz: FuzzTarget {
 
     mutating func run(_ random: inout RandomGenerator) -> FuzzVerdict {
         var generator = ScriptSource(seed: random.next())
-        let (source, isWhole) = generator.next()
+        let (source, isIntact) = generator.next()
         let seed = random.next()
         let first = outcome(engines[0], source, seed: seed, budget: 1_000_000)
-        if isWhole && first.text.hasPrefix("compile: ") {
-            return .bad("a whole program isn't compiled: \(first.text)", input: source)
+        if isIntact && first.text.hasPrefix("compile: ") {
+            return .failed("a valid program failed to compile: \(first.text)", input: source)
         }
-        if first.instructions > ScriptFuzz.limits.instructionsMax + ScriptFuzz.instructionsAbove {
-            return .bad("a run took \(first.instructions) instructions", input: source)
+        if first.instructions > ScriptFuzz.limits.instructionsMax + ScriptFuzz.instructionOvershootMax {
+            return .failed("a run exceeded the instruction limit: \(first.instructions)", input: source)
         }
-        if first.bytes > ScriptFuzz.bytesMax { return .bad("a run took \(first.bytes) bytes", input: source) }
+        if first.bytes > ScriptFuzz.bytesMax {
+            return .failed("a run exceeded the memory limit: \(first.bytes) bytes", input: source)
+        }
         let second = outcome(engines[1], source, seed: seed, budget: 1 + random.index(below: 5000))
         if first.text != second.text || first.instructions != second.instructions {
-            return .bad(
-                "\(first.text) after \(first.instructions) instructions is with pauses \(second.text) after \(second.instructions)",
+            return .failed(
+                "without pauses: \(first.text) (\(first.instructions) instructions); with pauses: \(second.text) (\(second.instructions))",
                 input: source)
         }
-        return .good
+        return .passed
     }
 
     private struct Outcome {

@@ -8,7 +8,7 @@ struct ScriptSource {
     private var random: RandomGenerator
     private var text = ""
     /// The remaining budget of statements and expressions.
-    private var room = 0
+    private var budget = 0
 
     /// The start of every program.
     private static let prelude = """
@@ -22,10 +22,10 @@ struct ScriptSource {
     private mutating func pick(_ choices: [String]) -> String { choices[random.index(below: choices.count)] }
 
     /// The next program, and whether it is undamaged.
-    mutating func next() -> (source: [UInt8], isWhole: Bool) {
+    mutating func next() -> (source: [UInt8], isIntact: Bool) {
         text = ScriptSource.prelude
-        room = 10 + random.index(below: 80)
-        while room > 0 {
+        budget = 10 + random.index(below: 80)
+        while budget > 0 {
             // With pcall, an error ends only this part of the program.
             let isProtected = random.chance(3, in: 4)
             if isProtected { text += "pcall(function()\n" }
@@ -34,9 +34,9 @@ struct ScriptSource {
         }
         text += "return a, b, c, d"
         var source = Array(text.utf8)
-        let isWhole = !random.chance(1, in: 4)
-        if !isWhole { for _ in 0...random.index(below: 4) { damage(&source) } }
-        return (source, isWhole)
+        let isIntact = !random.chance(1, in: 4)
+        if !isIntact { for _ in 0...random.index(below: 4) { damage(&source) } }
+        return (source, isIntact)
     }
 
     private mutating func damage(_ source: inout [UInt8]) {
@@ -61,8 +61,8 @@ struct ScriptSource {
     // MARK: statements
 
     private mutating func block(depth: Int) {
-        for _ in 0...random.index(below: 5) where room > 0 {
-            room -= 1
+        for _ in 0...random.index(below: 5) where budget > 0 {
+            budget -= 1
             statement(depth: depth)
             text += "\n"
         }
@@ -126,14 +126,14 @@ struct ScriptSource {
     }
 
     /// Uses up budget, and decides whether the next expression is a leaf.
-    private mutating func ends(_ depth: Int) -> Bool {
-        room -= 1
-        return depth <= 0 || room < 0 || random.chance(1, in: 4)
+    private mutating func isLeaf(_ depth: Int) -> Bool {
+        budget -= 1
+        return depth <= 0 || budget < 0 || random.chance(1, in: 4)
     }
 
     private mutating func number(_ depth: Int) -> String {
         if random.chance(1, in: 25) { return any(depth - 1) }
-        if ends(depth) {
+        if isLeaf(depth) {
             return pick([
                 "a", "#b", "#c", "0", "1", "-1", "2", "7.5", "100", "1e4", "2^31", "2^53", "-2^63", "1e308", "0/0", "1/0",
             ])
@@ -155,7 +155,7 @@ struct ScriptSource {
 
     private mutating func string(_ depth: Int) -> String {
         if random.chance(1, in: 25) { return any(depth - 1) }
-        if ends(depth) {
+        if isLeaf(depth) {
             return pick([
                 "b", "'abc'", "'%d+'", "'12'", "''", "'a,b=c (d)'", "'[1,{\"a\":2.5}]'", "'\\0\\255\\n'", "('x'):rep(300)",
             ])
@@ -181,7 +181,7 @@ struct ScriptSource {
 
     private mutating func table(_ depth: Int) -> String {
         if random.chance(1, in: 25) { return any(depth - 1) }
-        if ends(depth) { return pick(["c", "{}", "{1, 2, 3}", "{x = {y = {}}}", "{c, c, c}", "{[1e6] = 1}"]) }
+        if isLeaf(depth) { return pick(["c", "{}", "{1, 2, 3}", "{x = {y = {}}}", "{c, c, c}", "{[1e6] = 1}"]) }
         let text = string(depth - 1)
         switch random.index(below: 8) {
         case 0: return "{\(any(depth - 1)), x = \(any(depth - 1)), f(\(any(depth - 1)))}"

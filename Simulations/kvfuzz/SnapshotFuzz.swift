@@ -13,22 +13,24 @@ struct SnapshotFuzz: FuzzTarget {
         let writer = ByteBuffer()
         appendMessage(&random, to: writer)
         var bytes = writer.view.array
-        let isWhole = random.chance(1, in: 3)
-        if !isWhole { mutate(&bytes, &random) }
+        let isIntact = random.chance(1, in: 3)
+        if !isIntact { mutate(&bytes, &random) }
         guard let message = bytes.withView({ SnapshotMessage.decode($0) }) else {
-            return isWhole ? .bad("a whole message is not decoded", input: bytes) : .good
+            return isIntact ? .failed("a valid message was rejected", input: bytes) : .passed
         }
-        if message.encoded() != bytes { return .bad("a message encodes to other bytes", input: bytes) }
-        let cut = Array(bytes.prefix(random.index(below: bytes.count)))
-        if cut.withView({ SnapshotMessage.decode($0) }) != nil { return .bad("a message that is cut is one", input: cut) }
+        if message.encoded() != bytes { return .failed("a message re-encodes to different bytes", input: bytes) }
+        let truncated = Array(bytes.prefix(random.index(below: bytes.count)))
+        if truncated.withView({ SnapshotMessage.decode($0) }) != nil {
+            return .failed("a truncated message was accepted", input: truncated)
+        }
         let longer = bytes + [UInt8(truncatingIfNeeded: random.next())]
         if longer.withView({ SnapshotMessage.decode($0) }) != nil {
-            return .bad("a message with a byte behind it is one", input: longer)
+            return .failed("a message with a trailing byte was accepted", input: longer)
         }
-        return .good
+        return .passed
     }
 
-    // MARK: making messages
+    // MARK: generating messages
 
     private func appendMessage(_ random: inout RandomGenerator, to bytes: ByteBuffer) {
         bytes.append(byte: SnapshotMessage.version)
@@ -39,7 +41,7 @@ struct SnapshotFuzz: FuzzTarget {
         case 2:
             appendMarker(&random, to: bytes)
             bytes.append(integer: random.next())
-        case 3: appendRuns(&random, to: bytes)
+        case 3: appendIncarnations(&random, to: bytes)
         case 4: appendReport(&random, to: bytes)
         case 5:
             appendID(&random, to: bytes)
@@ -61,15 +63,15 @@ struct SnapshotFuzz: FuzzTarget {
 
     private func count(_ random: inout RandomGenerator) -> Int { random.index(below: 4) }
 
-    private func appendRun(_ node: Int, _ random: inout RandomGenerator, to bytes: ByteBuffer) {
+    private func appendIncarnation(_ node: Int, _ random: inout RandomGenerator, to bytes: ByteBuffer) {
         bytes.append(integer: UInt32(node))
         bytes.append(integer: random.next(below: 3) == 0 ? random.next() : random.next(below: 4))
     }
 
-    private func appendRuns(_ random: inout RandomGenerator, to bytes: ByteBuffer) {
+    private func appendIncarnations(_ random: inout RandomGenerator, to bytes: ByteBuffer) {
         let count = count(&random)
         appendCount(count, to: bytes)
-        for node in 0..<count { appendRun(1 + node * 2, &random, to: bytes) }
+        for node in 0..<count { appendIncarnation(1 + node * 2, &random, to: bytes) }
     }
 
     private func appendMarker(_ random: inout RandomGenerator, to bytes: ByteBuffer) {
@@ -84,7 +86,7 @@ struct SnapshotFuzz: FuzzTarget {
         bytes.append(integer: random.next())
         appendCount(members, to: bytes)
         for node in 1...members {
-            appendRun(node, &random, to: bytes)
+            appendIncarnation(node, &random, to: bytes)
             appendFlag(&random, to: bytes)
         }
     }
@@ -99,12 +101,12 @@ struct SnapshotFuzz: FuzzTarget {
         let ended = count(&random)
         appendCount(ended, to: bytes)
         for _ in 0..<ended { appendID(&random, to: bytes) }
-        appendRuns(&random, to: bytes)
+        appendIncarnations(&random, to: bytes)
     }
 
     private func appendReport(_ random: inout RandomGenerator, to bytes: ByteBuffer) {
         appendID(&random, to: bytes)
-        appendRun(1 + random.index(below: 5), &random, to: bytes)
+        appendIncarnation(1 + random.index(below: 5), &random, to: bytes)
         let hasPart = random.chance(2, in: 3)
         bytes.append(byte: hasPart ? 0 : 1)
         if !hasPart { return }
@@ -120,7 +122,7 @@ struct SnapshotFuzz: FuzzTarget {
         let incoming = count(&random)
         appendCount(incoming, to: bytes)
         for _ in 0..<incoming {
-            appendRun(1 + random.index(below: 5), &random, to: bytes)
+            appendIncarnation(1 + random.index(below: 5), &random, to: bytes)
             for _ in 0..<4 { bytes.append(integer: random.next(below: 1000)) }
             bytes.append(integer: UInt32(truncatingIfNeeded: random.next()))
             appendFlag(&random, to: bytes)
@@ -143,14 +145,14 @@ struct SnapshotFuzz: FuzzTarget {
             return
         }
         for _ in 0...random.index(below: 3) where !bytes.isEmpty {
-            let place = random.index(below: bytes.count)
+            let position = random.index(below: bytes.count)
             switch random.index(below: 6) {
-            case 0: bytes[place] = UInt8(truncatingIfNeeded: random.next())
-            case 1: bytes.remove(at: place)
-            case 2: bytes.insert(UInt8(truncatingIfNeeded: random.next()), at: place)
-            case 3: bytes[place] = [0, 0xFF, 0x7F, 0x80][random.index(below: 4)]
-            case 4: bytes = Array(bytes.prefix(place))
-            default: bytes[place] ^= 1 << UInt8(random.index(below: 8))
+            case 0: bytes[position] = UInt8(truncatingIfNeeded: random.next())
+            case 1: bytes.remove(at: position)
+            case 2: bytes.insert(UInt8(truncatingIfNeeded: random.next()), at: position)
+            case 3: bytes[position] = [0, 0xFF, 0x7F, 0x80][random.index(below: 4)]
+            case 4: bytes = Array(bytes.prefix(position))
+            default: bytes[position] ^= 1 << UInt8(random.index(below: 8))
             }
         }
     }

@@ -17,13 +17,13 @@ struct StateFileFuzz: FuzzTarget {
         let (file, machine) = StateFileFuzz.written(&random)
         let expected = machine.digest()
         var damaged = file
-        let isWhole = random.chance(1, in: 8)
-        if !isWhole { StateFileFuzz.damage(&damaged, file, &random) }
+        let isIntact = random.chance(1, in: 8)
+        if !isIntact { StateFileFuzz.damage(&damaged, file, &random) }
         guard let found = StateFileFuzz.load(damaged, &random) else {
-            return damaged == file ? .bad("a whole state file is refused", input: damaged) : .good
+            return damaged == file ? .failed("a valid state file was rejected", input: damaged) : .passed
         }
-        if damaged != file { return .bad("a damaged state file is taken", input: damaged) }
-        return found == expected ? .good : .bad("another state comes out of a state file", input: damaged)
+        if damaged != file { return .failed("a damaged state file was accepted", input: damaged) }
+        return found == expected ? .passed : .failed("the loaded state differs from the written state", input: damaged)
     }
 
     private static func written(_ random: inout RandomGenerator) -> (file: [UInt8], machine: StateMachine) {
@@ -36,10 +36,10 @@ struct StateFileFuzz: FuzzTarget {
         var writer = StateFileWriter(
             name: FileName("state"), header: header, chunkBytes: 4096 << random.index(below: 2))
         let buffer = ByteBuffer()
-        if let record = machine.openView() {
-            while !record.encode(into: buffer, budgetBytes: 1 + random.index(below: 4000)) {}
+        if let view = machine.openView() {
+            while !view.encode(into: buffer, budgetBytes: 1 + random.index(below: 4000)) {}
         }
-        buffer.view.withPieces(&random) { writer.append($0, to: .database) }
+        buffer.view.forEachChunk(&random) { writer.append($0, to: .database) }
         // A section that the loader does not get.
         if random.chance(1, in: 4) { [1, 2, 3].withView { writer.append($0, to: .manifest) } }
         writer.finish()
@@ -99,7 +99,7 @@ struct StateFileFuzz: FuzzTarget {
 
 extension ByteView {
     /// Passes the bytes to `body` in chunks of random size.
-    fileprivate func withPieces(_ random: inout RandomGenerator, _ body: (ByteView) -> Void) {
+    fileprivate func forEachChunk(_ random: inout RandomGenerator, _ body: (ByteView) -> Void) {
         var rest = self
         while !rest.isEmpty {
             let count = min(rest.count, 1 + random.index(below: 3000))

@@ -8,8 +8,8 @@ import Simulator
 /// Checks: the view and the loaded state have the digest that the state had when the view was opened; damage that the block
 /// hashes do not reveal gives an error or a valid state; nothing crashes.
 struct StateFuzz: FuzzTarget {
-    private var met = FormCounts()
-    var forms: FormCounts? { met }
+    private var covered = FormCounts()
+    var forms: FormCounts? { covered }
 
     init() {}
 
@@ -18,22 +18,26 @@ struct StateFuzz: FuzzTarget {
         for _ in 0...random.index(below: 300) { _ = drawn.next() }
         if random.chance(1, in: 4) { drawn.beginInPieces() }
         let digest = drawn.machine.digest()
-        guard let record = drawn.machine.openView() else { return .bad("no record is open, and none can be begun", input: []) }
+        guard let stateView = drawn.machine.openView() else {
+            return .failed("can't open a view, although none is open", input: [])
+        }
         let output = ByteBuffer()
         let budget = 1 + random.index(below: 3000)
-        while !record.encode(into: output, budgetBytes: budget) {
+        while !stateView.encode(into: output, budgetBytes: budget) {
             for _ in 0..<random.index(below: 5) { _ = drawn.next() }
         }
-        if record.digest != digest { return .bad("the record has another digest than the state had", input: []) }
+        if stateView.digest != digest {
+            return .failed("the view's digest differs from the state's digest when it was opened", input: [])
+        }
         var loaded: StateMachine?
-        if let problem = StateFuzz.load(output.view, digest, &random, into: &loaded) { return .bad(problem, input: []) }
-        if let loaded { met.add(FormSurvey(loaded).forms) }
+        if let problem = StateFuzz.load(output.view, digest, &random, into: &loaded) { return .failed(problem, input: []) }
+        if let loaded { covered.add(FormSurvey(loaded).forms) }
         for _ in 0..<20 {
             let damaged = StateFuzz.damaged(output.view, &random)
             let problem = damaged.withView { StateFuzz.load($0, nil, &random, into: &loaded) }
-            if let problem { return .bad(problem, input: damaged) }
+            if let problem { return .failed(problem, input: damaged) }
         }
-        return .good
+        return .passed
     }
 
     /// Loads the bytes in chunks and returns what is wrong with the result. Without a digest, an error is as acceptable as a
@@ -53,9 +57,9 @@ struct StateFuzz: FuzzTarget {
             let machine = try loader.finish()
             loaded = machine
             for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
-            return digest == nil || machine.digest() == digest ? nil : "what is loaded has another digest"
+            return digest == nil || machine.digest() == digest ? nil : "the loaded state has a different digest"
         } catch {
-            return digest == nil ? nil : "a record can't be loaded: \(error)"
+            return digest == nil ? nil : "a valid serialized state failed to load: \(error)"
         }
     }
 
@@ -79,15 +83,15 @@ struct StateFuzz: FuzzTarget {
 
     private static func change(_ block: inout [UInt8], _ random: inout RandomGenerator) {
         for _ in 0...random.index(below: 3) where block.count > 1 {
-            let place = random.index(below: block.count)
+            let position = random.index(below: block.count)
             switch random.index(below: 5) {
-            case 0: block[place] ^= 1 << UInt8(random.index(below: 8))
-            case 1: block[place] = [0, 1, 2, 0x7F, 0x80, 0xFF][random.index(below: 6)]
-            case 2: block.remove(at: place)
-            case 3: block.insert(UInt8(random.index(below: 256)), at: place)
+            case 0: block[position] ^= 1 << UInt8(random.index(below: 8))
+            case 1: block[position] = [0, 1, 2, 0x7F, 0x80, 0xFF][random.index(below: 6)]
+            case 2: block.remove(at: position)
+            case 3: block.insert(UInt8(random.index(below: 256)), at: position)
             default:
-                let end = min(block.count, place + 1 + random.index(below: 40))
-                block.insert(contentsOf: block[place..<end], at: random.index(below: block.count))
+                let end = min(block.count, position + 1 + random.index(below: 40))
+                block.insert(contentsOf: block[position..<end], at: random.index(below: block.count))
             }
         }
     }

@@ -2,8 +2,8 @@
 //
 //     kvfuzz resp --inputs 1000000 --seed 1
 //
-// Each target generates input number `i` from the seed alone, runs the code under test on it and reports any failure. So `--first
-// i --inputs 1` replays a failure. A new target needs one line in `fuzzTargets` below and one file in this folder.
+// Each target generates input number `i` from the seed alone, runs the code under test on it and reports any failure. So
+// `--first i --inputs 1` replays a failure. A new target needs one line in `fuzzTargets` below and one file in this folder.
 
 import ArgumentParsing
 import Base
@@ -17,12 +17,12 @@ import Harness
 
 /// A fuzz target's result for one input.
 enum FuzzVerdict {
-    case good
+    case passed
     /// The check that failed, and the input that caused it.
-    case bad(String, input: [UInt8])
+    case failed(String, input: [UInt8])
 }
 
-/// A fuzz target: makes its input from the generator, which depends on the seed and the input's number only.
+/// A fuzz target. It builds each input from a random generator that depends only on the seed and the input's number.
 protocol FuzzTarget {
     init()
     mutating func run(_ random: inout RandomGenerator) -> FuzzVerdict
@@ -39,21 +39,21 @@ typealias NamedFuzzTarget = (name: String, abstract: String, make: () -> any Fuz
 /// All targets, by name.
 func fuzzTargets() -> [NamedFuzzTarget] {
     let parsers: [NamedFuzzTarget] = [
-        ("resp", "Requests and replies: the parsers of RESP.", { RESPFuzz() }),
-        ("http", "Requests of HTTP.", { HTTPFuzz() }),
-        ("snapshot", "Messages about distributed snapshots.", { SnapshotFuzz() }),
-        ("rdb", "Redis values and files: what RESTORE and import read.", { RDBFuzz() }),
-        ("script", "Lua programs, whole and damaged, and what their libraries read: the Lua machine.", { ScriptFuzz() }),
-        ("log", "Damaged and forged write-ahead logs: recovery and the inspector.", { LogFuzz() }),
+        ("resp", "The RESP request and reply parsers.", { RESPFuzz() }),
+        ("http", "The HTTP request parser.", { HTTPFuzz() }),
+        ("snapshot", "The decoder of distributed snapshot messages.", { SnapshotFuzz() }),
+        ("rdb", "The RDB reader used by RESTORE and import.", { RDBFuzz() }),
+        ("script", "The Lua engine and its libraries, with valid and corrupted programs.", { ScriptFuzz() }),
+        ("log", "WAL recovery and the log inspector, with corrupted logs.", { LogFuzz() }),
     ]
     #if PARSERS_ONLY
         return parsers
     #else
         return parsers + [
-            ("frame", "Streams between nodes: frames, hellos, Raft messages, batches.", { FrameFuzz() }),
-            ("state", "Records of states under commands, and damaged ones: the recorder and its loader.", { StateFuzz() }),
-            ("database", "Commands of all families: the state machine.", { DatabaseFuzz() }),
-            ("file", "Damaged and forged state files: the reader and the loader.", { StateFileFuzz() }),
+            ("frame", "The peer protocol decoders: frames, handshakes, Raft messages and batches.", { FrameFuzz() }),
+            ("state", "State serialization during writes, and the loader with corrupted input.", { StateFuzz() }),
+            ("database", "The state machine, with commands of all families.", { DatabaseFuzz() }),
+            ("file", "The state file reader and loader, with corrupted files.", { StateFileFuzz() }),
         ]
     #endif
 }
@@ -65,12 +65,12 @@ func main() -> Int32 {
         let version: String? = Version.line(program: "kvfuzz")
     #endif
     let targets = fuzzTargets()
-    let inputs = Option("inputs", default: 100_000, help: "How many inputs to try.")
-    let seed = Option<UInt64>("seed", default: 1, help: "What the inputs are made from.")
-    let first = Option("first", default: 0, help: "Number of the first input.")
-    let trace = Flag("trace", help: "Print each input's number before it is tried, to find one that crashes.")
+    let inputs = Option("inputs", default: 100_000, help: "Number of inputs to generate.")
+    let seed = Option<UInt64>("seed", default: 1, help: "Random seed that determines all inputs.")
+    let first = Option("first", default: 0, help: "Number of the first input. Use it to replay a failure.")
+    let trace = Flag("trace", help: "Print each input's number before running it, to identify an input that crashes.")
     let tool = ToolCommand<Int>(
-        "kvfuzz", abstract: "Feeds generated inputs to the parsers and checks what must hold.",
+        "kvfuzz", abstract: "Fuzzes Coracle's parsers and decoders with generated input and checks their invariants.",
         version: version, declares: [inputs, seed, first, trace],
         subcommands: targets.enumerated().map { ToolCommand($1.name, abstract: $1.abstract, action: $0) })
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
@@ -94,18 +94,18 @@ func fuzz(_ name: String, _ target: any FuzzTarget, inputs: Int, seed: UInt64, f
     for number in first..<(first + max(inputs, 0)) {
         if trace { complain("\(number)\n") }
         var random = RandomGenerator(seed: base ^ (UInt64(number) &* 0x9E37_79B9_7F4A_7C15))
-        if case .bad(let message, let input) = target.run(&random) {
+        if case .failed(let message, let input) = target.run(&random) {
             complain("kvfuzz \(name): \(message)\n  input \(number) of seed \(seed): \(escaped(input))\n")
-            complain("  again: kvfuzz \(name) --seed \(seed) --first \(number) --inputs 1\n")
+            complain("  to reproduce: kvfuzz \(name) --seed \(seed) --first \(number) --inputs 1\n")
             return 1
         }
     }
-    print("kvfuzz \(name): \(inputs) inputs of seed \(seed), all good")
+    print("kvfuzz \(name): \(inputs) inputs of seed \(seed), no failures")
     guard let forms = target.forms else { return 0 }
     print("  \(forms.summary)")
     // This many inputs reach every encoding many times.
     if inputs < 10_000 || forms.missing.isEmpty { return 0 }
-    complain("kvfuzz \(name): a form of values was never met: the generators lack what makes it\n")
+    complain("kvfuzz \(name): the inputs missed a stored encoding; extend the generators to produce it\n")
     return 1
 }
 

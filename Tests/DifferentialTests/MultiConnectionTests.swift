@@ -4,7 +4,7 @@ import Testing
 @Suite struct MultiConnectionTests {
     /// A stub server with BLPOP and RPUSH of single elements on one list. With `servesLast` it serves the newest blocked client
     /// first.
-    private final class OneList: CrowdSubject {
+    private final class OneList: MultiClientSubject {
         private var elements: [Word] = []
         private var line: [Int] = []
         private var connections = 0
@@ -12,11 +12,11 @@ import Testing
 
         init(servesLast: Bool = false) { self.servesLast = servesLast }
 
-        func begin(_ sequence: CrowdSequence) { (elements, line, connections) = ([], [], sequence.connections) }
+        func begin(_ sequence: MultiClientSequence) { (elements, line, connections) = ([], [], sequence.connections) }
         func isWaiting(_ connection: Int) -> Bool { line.contains(connection) }
         func ask(_ step: Step) -> [UInt8] { Array("*\(elements.count)\r\n".utf8) }
 
-        func run(_ step: CrowdStep) -> [[[UInt8]]] {
+        func run(_ step: MultiClientStep) -> [[[UInt8]]] {
             var replies = [[[UInt8]]](repeating: [], count: connections)
             if step.words.count == 3, step.words[0] == Array("rpush".utf8) {
                 elements.append(step.words[2])
@@ -32,34 +32,34 @@ import Testing
         }
     }
 
-    private let sequence = CrowdSequence(
+    private let sequence = MultiClientSequence(
         [
-            CrowdStep(0, "rpush l a"), CrowdStep(0, "pop"), CrowdStep(1, "pop"), CrowdStep(2, "pop"),
-            CrowdStep(1, "rpush l never"),
-            CrowdStep(0, "rpush l b"), CrowdStep(3, "rpush l c"),
+            MultiClientStep(0, "rpush l a"), MultiClientStep(0, "pop"), MultiClientStep(1, "pop"), MultiClientStep(2, "pop"),
+            MultiClientStep(1, "rpush l never"),
+            MultiClientStep(0, "rpush l b"), MultiClientStep(3, "rpush l c"),
         ], connections: 4)
 
     @Test func identicalServersAgree() throws {
-        let run = CrowdRun(coracle: OneList(), peer: OneList())
+        let run = MultiClientRun(coracle: OneList(), peer: OneList())
         #expect(try run.run(sequence) == nil)
         // A blocked connection sends no commands.
         #expect(run.compared == 6 && run.waited == 2 && run.served == 2)
     }
 
     @Test func wrongServingOrderIsDetectedAndShrunk() throws {
-        let run = CrowdRun(coracle: OneList(servesLast: true), peer: OneList())
+        let run = MultiClientRun(coracle: OneList(servesLast: true), peer: OneList())
         let mismatch = try #require(try run.run(sequence))
         let (short, found) = try run.shrink(sequence, mismatch)
         #expect(short.steps.count == 3 && found.name == "rpush")
-        #expect(CrowdRun.report("it", short, found).contains("[1] pop"))
+        #expect(MultiClientRun.report("it", short, found).contains("[1] pop"))
     }
 
     @Test func sequenceIsDeterminedBySeedAndNumber() {
-        let one = CrowdSequence(seed: 1, number: 5, length: 300)
-        #expect(one == CrowdSequence(seed: 1, number: 5, length: 300))
-        #expect(one != CrowdSequence(seed: 1, number: 6, length: 300))
+        let one = MultiClientSequence(seed: 1, number: 5, length: 300)
+        #expect(one == MultiClientSequence(seed: 1, number: 5, length: 300))
+        #expect(one != MultiClientSequence(seed: 1, number: 6, length: 300))
         let all = (0..<20).flatMap {
-            CrowdSequence(seed: 1, number: $0, length: 300).steps.map { String(decoding: $0.words[0], as: UTF8.self) }
+            MultiClientSequence(seed: 1, number: $0, length: 300).steps.map { String(decoding: $0.words[0], as: UTF8.self) }
         }
         for name in ["multi", "exec", "watch", "blpop", "blmove", "bzpopmin", "xreadgroup", "subscribe", "publish", "client"] {
             #expect(all.contains(name), "\(name) is never generated")

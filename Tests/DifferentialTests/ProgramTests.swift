@@ -36,14 +36,16 @@ import Testing
 
     @Test(.enabled(if: Program.hasRedis, "redis-server is not installed"))
     func injectedBugIsDetectedAgainstARealRedis() throws {
-        let run = try Program(["--sequences", "10", "--plant"])
+        let run = try Program(["--sequences", "10", "--self-test"])
         #expect(run.code == 0, "\(run.output)\(run.error)")
-        #expect(run.output.contains("commands show it:") && run.output.contains("again: kvdiff --mode direct --seed 1 --first "))
+        #expect(
+            run.output.contains("commands reproduce it:")
+                && run.output.contains("to reproduce: kvdiff --mode direct --seed 1 --first "))
     }
 
     @Test(.long, .enabled(if: Program.hasRedis, "redis-server is not installed"))
     func multiConnectionRepliesMatchARealRedis() throws {
-        let run = try Program(["--crowd", "--sequences", "5", "--length", "100"])
+        let run = try Program(["--multi-client", "--sequences", "5", "--length", "100"])
         #expect(run.code == 0, "\(run.output)\(run.error)")
         #expect(try Program(["--crowd", "--sequences", "5", "--length", "100", "--plant"]).code == 0)
     }

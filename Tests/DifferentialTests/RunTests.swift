@@ -21,7 +21,7 @@ import Testing
     /// collection, each adding at least one element, and one command that reads the length.
     @Test func injectedBugIsDetectedAndShrunk() throws {
         let run = pair()
-        run.plant = Plant.lengths
+        run.injectedBug = InjectedBug.lengths
         var found = 0
         for number in 0..<20 {
             var options = SequenceOptions()

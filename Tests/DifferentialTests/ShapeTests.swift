@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test func shapesAndExclusionsNameExistingCommands() {
-        #expect(ShapeTable.strangers(.standard).isEmpty)
+        #expect(ShapeTable.unknownCommands(.standard).isEmpty)
         let shaped = Set(ShapeTable.families.flatMap { $0.shapes.map(\.fullName) })
         for (command, reason) in ShapeTable.exclusions { #expect(!shaped.contains(command) && !reason.isEmpty, "\(command)") }
     }

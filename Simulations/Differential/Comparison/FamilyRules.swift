@@ -2,26 +2,26 @@ import Base
 
 /// Removes times and implementation-specific numbers from the replies of XPENDING and XINFO.
 enum StreamTimes {
-    private static let left: Set<Word> = [
+    private static let ignored: Set<Word> = [
         "idle".word, "inactive".word, "seen-time".word, "active-time".word, "radix-tree-keys".word, "radix-tree-nodes".word,
     ]
 
     /// The fields for a group's progress, which Redis computes differently from 7.2.7 on.
     static let progress: Set<Word> = ["entries-read".word, "lag".word]
 
-    /// The reply without the fields in `left`.
-    static func without(_ node: ReplyNode, _ left: Set<Word> = left) -> ReplyNode {
+    /// The reply without the fields in `ignored`.
+    static func without(_ node: ReplyNode, _ ignored: Set<Word> = ignored) -> ReplyNode {
         guard node.isAggregate else { return node }
         var result = node
         result.elements = []
         var index = 0
         while index < node.elements.count {
             // Field names are at even positions. A consumer in a summary may have the same name, but is not at an even position.
-            if index % 2 == 0, index + 1 < node.elements.count, left.contains(node.elements[index].text) {
+            if index % 2 == 0, index + 1 < node.elements.count, ignored.contains(node.elements[index].text) {
                 index += 2
                 continue
             }
-            result.elements.append(without(node.elements[index], left))
+            result.elements.append(without(node.elements[index], ignored))
             index += 1
         }
         // A pending entry is id, consumer, time and count, or the same without the consumer.
@@ -34,7 +34,7 @@ enum StreamTimes {
 }
 
 /// Compares the results of GEOSEARCH and related commands.
-enum PlacesRule {
+enum GeoRule {
     static func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         guard ours.isAggregate, ours.elements.count == theirs.elements.count else { return false }
         if ReplyRule.sameNumbers(ours, theirs) { return true }
@@ -69,7 +69,7 @@ enum PlacesRule {
 }
 
 /// Compares what SORT returns.
-enum SortedRule {
+enum SortRule {
     /// The order is unspecified for unsorted sets, and among equal weights with ALPHA.
     static func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
         let words = step.words.map(\.lowercasedText)

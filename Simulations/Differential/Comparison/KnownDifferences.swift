@@ -83,12 +83,12 @@ package struct KnownDifference: Sendable {
         KnownDifference("restore-deadline-overflow", ["restore"], endsSequence: true) {
             $0.ours.text == "ERR invalid expire time in 'restore' command".word
         },
-        KnownDifference("geo-ties", searches) { PlacesRule.areTied($0.step, $0.ours, $0.theirs) },
+        KnownDifference("geo-ties", searches) { GeoRule.areTied($0.step, $0.ours, $0.theirs) },
         KnownDifference("geo-last-digits", []) {
             // Distances can be stored as scores and read back. All other arithmetic must match exactly.
             let rule = ShapeTable.rule(of: $0.step)
             return (rule == .scores || rule == .places || $0.step.name == "geodist") && !ReplyRule.sameNumbers($0.ours, $0.theirs)
-                && PlacesRule.differInLastDigits($0.ours, $0.theirs)
+                && GeoRule.differInLastDigits($0.ours, $0.theirs)
         },
         KnownDifference("hyperloglog-damage", ["pfadd", "pfcount", "pfmerge", "pfdebug"]),
         KnownDifference("xread-unbalanced-text", ["xread", "xreadgroup"], isOfVersions: true) {

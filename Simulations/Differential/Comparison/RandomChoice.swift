@@ -12,30 +12,30 @@ struct RandomChoice {
     var before: ReplyNode
 
     /// Describes what is wrong with the replies; nil if they are valid.
-    func judge(_ ours: ReplyNode, _ theirs: ReplyNode) -> String? {
+    func problem(_ ours: ReplyNode, _ theirs: ReplyNode) -> String? {
         if ours == theirs { return nil }
         guard ours.type == theirs.type, ours.isNull == theirs.isNull, !ours.isError, !ours.isNull else {
-            return "the kinds of reply differ"
+            return "the reply types differ"
         }
-        guard before.isAggregate else { return "there was no collection" }
-        if let wrong = judge(ours) { return "Coracle's choice: \(wrong)" }
-        if let wrong = judge(theirs) { return "Redis's choice: \(wrong)" }
-        if ours.elements.count != theirs.elements.count { return "the counts differ" }
-        if ours.elements.first?.type != theirs.elements.first?.type { return "the kinds of element differ" }
+        guard before.isAggregate else { return "the key held no collection" }
+        if let reason = problem(ours) { return "Coracle's choice: \(reason)" }
+        if let reason = problem(theirs) { return "Redis's choice: \(reason)" }
+        if ours.elements.count != theirs.elements.count { return "the element counts differ" }
+        if ours.elements.first?.type != theirs.elements.first?.type { return "the element types differ" }
         return nil
     }
 
-    private func judge(_ reply: ReplyNode) -> String? {
-        guard reply.isAggregate else { return contains([reply.text]) ? nil : "not an element" }
+    private func problem(_ reply: ReplyNode) -> String? {
+        guard reply.isAggregate else { return contains([reply.text]) ? nil : "an element is not in the collection" }
         let wantsBoth = option.map { option in step.words.dropFirst(3).contains { $0.lowercasedText == option } } ?? false
         let chosen = wantsBoth ? ReplyRule.pairs(reply.elements) : reply.elements.map { [$0.text] }
-        for one in chosen where !contains(one) { return "not an element" }
+        for one in chosen where !contains(one) { return "an element is not in the collection" }
         guard step.words.count > 2, let count = step.words[2].withView({ parseInteger($0) }) else {
-            return "no count was asked for"
+            return "an array was returned without a count argument"
         }
-        if count < 0 { return UInt64(chosen.count) == count.magnitude || size == 0 ? nil : "not as many as were asked for" }
-        if chosen.count != min(Int(clamping: count), size) { return "not as many as were asked for" }
-        return Set(chosen.map { $0[0] }).count == chosen.count ? nil : "one element twice"
+        if count < 0 { return UInt64(chosen.count) == count.magnitude || size == 0 ? nil : "wrong number of elements" }
+        if chosen.count != min(Int(clamping: count), size) { return "wrong number of elements" }
+        return Set(chosen.map { $0[0] }).count == chosen.count ? nil : "duplicate element"
     }
 
     private var all: [[[UInt8]]] { elements.isPaired ? ReplyRule.pairs(before.elements) : before.elements.map { [$0.text] } }
@@ -53,14 +53,14 @@ struct RandomChoice {
 }
 
 /// The combined results of a full scan.
-struct WholeScan: Equatable {
+struct FullScan: Equatable {
     /// The reply that ended it early.
     var failure: ReplyNode?
     /// Every distinct element, with its value or score if it has one.
     var found: [[UInt8]: [UInt8]] = [:]
 
     /// Whether both sides found the same elements.
-    func agrees(_ other: WholeScan, _ elements: ReplyRule.Elements) -> Bool {
+    func agrees(_ other: FullScan, _ elements: ReplyRule.Elements) -> Bool {
         if self == other { return true }
         guard failure == other.failure, found.count == other.found.count else { return false }
         return found.allSatisfy { key, value in
@@ -75,6 +75,6 @@ struct WholeScan: Equatable {
         if let failure { return failure.description }
         let lines = found.sorted { $0.key.lexicographicallyPrecedes($1.key) }
             .map { "  " + $0.key.literal + ($0.value.isEmpty ? "" : " " + $0.value.literal) }
-        return (["all \(found.count) elements of the whole scan"] + lines.prefix(40)).joined(separator: "\n")
+        return (["all \(found.count) elements of the full scan"] + lines.prefix(40)).joined(separator: "\n")
     }
 }

@@ -36,7 +36,7 @@ package enum ReplyRule: Sendable, Equatable {
         case keys, members, pairs, scores
 
         /// The command that returns all of them.
-        func question(_ key: Word) -> Step {
+        func query(_ key: Word) -> Step {
             switch self {
             case .keys: Step(["keys".word, "*".word])
             case .members: Step(["smembers".word, key])
@@ -50,7 +50,7 @@ package enum ReplyRule: Sendable, Equatable {
     }
 
     /// Whether a step with this rule cannot be pipelined, because the next commands depend on its reply.
-    var isAlone: Bool {
+    var mustRunAlone: Bool {
         switch self {
         case .scan, .dump: true
         default: false
@@ -66,8 +66,8 @@ package enum ReplyRule: Sendable, Equatable {
         case .dump: return true
         case .streamTimes: return StreamTimes.without(ours) == StreamTimes.without(theirs)
         case .script: return ScriptRule.agrees(step, ours, theirs)
-        case .places: return PlacesRule.agrees(step, ours, theirs)
-        case .sorted: return ours.isAggregate && SortedRule.agrees(step, ours, theirs)
+        case .places: return GeoRule.agrees(step, ours, theirs)
+        case .sorted: return ours.isAggregate && SortRule.agrees(step, ours, theirs)
         case .unordered: return ours.isAggregate && ReplyRule.sorted(ours.elements) == ReplyRule.sorted(theirs.elements)
         case .unorderedPairs:
             return ours.isAggregate && ReplyRule.sortedPairs(ours.elements) == ReplyRule.sortedPairs(theirs.elements)

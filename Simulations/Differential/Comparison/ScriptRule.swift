@@ -7,8 +7,8 @@ enum ScriptRule {
         let commands = ScriptShapes.commands(of: step)
         let rules = commands.map { ShapeTable.rule(of: $0) }
         // Libraries are listed in any order.
-        let isOpen = rules.contains { $0 == .unordered || $0 == .unorderedPairs }
-        let isUnordered = step.name == "function" || isOpen || commands.contains(where: givesMap)
+        let hasUnorderedReply = rules.contains { $0 == .unordered || $0 == .unorderedPairs }
+        let isUnordered = step.name == "function" || hasUnorderedReply || commands.contains(where: givesMap)
         return text(ours, isUnordered, rules.contains(.scores)) == text(theirs, isUnordered, rules.contains(.scores))
     }
 

@@ -11,7 +11,7 @@ package struct SequenceOptions: Sendable, Equatable {
     /// Restricts the commands to this family and the generic ones.
     package var family: String?
     /// Whether to include commands that Redis does not have.
-    package var includesOwn = false
+    package var includesCoracleOnly = false
     /// Whether to include the hash field expiry commands, which Redis has from 7.4 on.
     package var includesFieldDeadlines = false
 
@@ -23,19 +23,20 @@ package struct CommandSequence: Sendable, Equatable {
     /// Its number among those of the seed.
     package var number: Int
     /// Whether the sequence uses RESP3.
-    package var isVersionThree: Bool
-    package var forms: SmallForms
+    package var isRESP3: Bool
+    package var limits: EncodingLimits
     package var steps: [Step]
 
-    /// Makes sequence `number` of a seed.
+    /// Generates sequence `number` of a seed.
     package init(_ options: SequenceOptions, number: Int) {
         let seed = options.seed &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(number) &* 0xD6E8_FEB8_6659_FD93
         var random = RandomGenerator(seed: seed)
-        isVersionThree = random.chance(1, in: 2)
-        forms = SmallForms.draw(&random)
+        isRESP3 = random.chance(1, in: 2)
+        limits = EncodingLimits.draw(&random)
         self.number = number
         let families = CommandSequence.families(options, &random)
-        let generator = Generator(seed: random.next(), kinds: families.flatMap(\.kinds), borders: FormBorders(forms.limits))
+        let generator = Generator(
+            seed: random.next(), kinds: families.flatMap(\.kinds), borders: FormBorders(limits.collectionLimits))
         steps = []
         steps.reserveCapacity(options.length + 1)
         let kinds = options.family == nil ? BorderShapes.kinds : families.flatMap(\.kinds)
@@ -45,11 +46,11 @@ package struct CommandSequence: Sendable, Equatable {
     }
 
     /// A sequence with the given steps.
-    package init(_ steps: [Step], isVersionThree: Bool = false, forms: SmallForms = .usual) {
+    package init(_ steps: [Step], isRESP3: Bool = false, limits: EncodingLimits = .defaults) {
         number = 0
         self.steps = steps
-        self.isVersionThree = isVersionThree
-        self.forms = forms
+        self.isRESP3 = isRESP3
+        self.limits = limits
     }
 
     /// Whether it may leave a script or function on the server.
@@ -61,7 +62,8 @@ package struct CommandSequence: Sendable, Equatable {
     /// included.
     private static func families(_ options: SequenceOptions, _ random: inout RandomGenerator) -> [ShapeFamily] {
         let common =
-            ShapeTable.families.filter { ShapeTable.common.contains($0.name) } + (options.includesOwn ? [OwnShapes.family] : [])
+            ShapeTable.families.filter { ShapeTable.common.contains($0.name) }
+            + (options.includesCoracleOnly ? [OwnShapes.family] : [])
             + (options.includesFieldDeadlines ? [FieldDeadlineShapes.family] : [])
         let special = ShapeTable.families.filter { !ShapeTable.common.contains($0.name) }
         if let wanted = options.family { return ShapeTable.families.filter { $0.name == wanted } + common }
@@ -78,7 +80,7 @@ package struct CommandSequence: Sendable, Equatable {
         // Reload, so that later commands work on values that were serialized and loaded.
         if generator.number(0...199) == 0 {
             var reload = Step.reload
-            reload.isPassing = true
+            reload.isIntermediate = true
             return [reload]
         }
         return [step(families, generator)]
@@ -91,12 +93,12 @@ package struct CommandSequence: Sendable, Equatable {
         var name = shape.name.split(separator: " ").map { Word($0.utf8) }
         if generator.chance(10) { name[0] = generator.word(String(decoding: name[0], as: UTF8.self).uppercased()) }
         var words = name + shape.arguments(generator)
-        if generator.chance(5), !generator.pauses { spoil(&words, shape, generator) }
+        if generator.chance(5), !generator.pauses { corrupt(&words, shape, generator) }
         return Step(words, pauses: generator.pauses)
     }
 
     /// Makes a command invalid in one random way.
-    private static func spoil(_ words: inout [Word], _ shape: CommandShape, _ generator: Generator) {
+    private static func corrupt(_ words: inout [Word], _ shape: CommandShape, _ generator: Generator) {
         let first = shape.name.split(separator: " ").count
         guard words.count > first, shape.isSpoilt else {
             if words.count > 1 { words.removeLast() }

@@ -25,7 +25,7 @@ package final class Generator {
     /// The encoding thresholds in this sequence.
     private let borders: FormBorders
     /// The number of expiry times generated. All in one sequence are far apart, so GT and LT never depend on timing.
-    private var deadlines = 0
+    private var expiryCount = 0
     /// The time of the newest stream entry that was drawn.
     private(set) var streamTime = 1
     /// Set when a command gets a TTL of one millisecond, so that a pause follows it.
@@ -98,7 +98,7 @@ package final class Generator {
         let draw = random.index(below: 100)
         if draw < 86 { return Generator.name(kind, number(1...3)) }
         if draw < 96 { return anyKey() }
-        return pick(Generator.strangeKeys)
+        return pick(Generator.unusualKeys)
     }
 
     /// A key of any kind.
@@ -115,47 +115,47 @@ package final class Generator {
     }
 
     private static func name(_ kind: KeyKind, _ number: Int) -> Word { Word("\(kind.rawValue)\(number)".utf8) }
-    private static let strangeKeys: [Word] = ["missing".word, "missing".word, [], [0, 0xFF, 0x0D, 0x0A], "a key".word]
+    private static let unusualKeys: [Word] = ["missing".word, "missing".word, [], [0, 0xFF, 0x0D, 0x0A], "a key".word]
 
     // MARK: expiry times
 
     /// A long TTL in seconds, different from all earlier ones.
     func seconds() -> Word {
-        if chance(10) { return pick(Generator.strangeDeadlines) }
-        deadlines += 1
-        return "\(100_000 + 1000 * deadlines)".word
+        if chance(10) { return pick(Generator.unusualExpiries) }
+        expiryCount += 1
+        return "\(100_000 + 1000 * expiryCount)".word
     }
 
     /// A long TTL in milliseconds. Sometimes it is 1 ms, and then a pause follows.
     func milliseconds() -> Word {
-        if chance(10) { return pick(Generator.strangeDeadlines) }
+        if chance(10) { return pick(Generator.unusualExpiries) }
         if chance(12) {
             pauses = true
             return "1".word
         }
-        deadlines += 1
-        return "\((100_000 + 1000 * deadlines) * 1000)".word
+        expiryCount += 1
+        return "\((100_000 + 1000 * expiryCount) * 1000)".word
     }
 
     /// Seconds since 1970: in the year 2096 or later, or long past. Each is also long as a TTL, because a corrupted command may
     /// use it as one.
     func unixSeconds() -> Word {
-        if chance(10) { return pick(Generator.strangeDeadlines) }
+        if chance(10) { return pick(Generator.unusualExpiries) }
         if chance(8) { return pick(["1000000000", "1500000000"]).word }
-        deadlines += 1
-        return "\(4_000_000_000 + 1000 * deadlines)".word
+        expiryCount += 1
+        return "\(4_000_000_000 + 1000 * expiryCount)".word
     }
 
     /// Milliseconds since 1970.
     func unixMilliseconds() -> Word {
-        if chance(10) { return pick(Generator.strangeDeadlines) }
+        if chance(10) { return pick(Generator.unusualExpiries) }
         if chance(8) { return "1000000000000".word }
-        deadlines += 1
-        return "\((4_000_000_000 + 1000 * deadlines) * 1000)".word
+        expiryCount += 1
+        return "\((4_000_000_000 + 1000 * expiryCount) * 1000)".word
     }
 
     /// None of these is a time that is reached during a sequence.
-    private static let strangeDeadlines: [Word] = [
+    private static let unusualExpiries: [Word] = [
         "0".word, "-1".word, "-100000".word, "9223372036854775807".word, "-9223372036854775808".word, "9223372036854775".word,
         "9223372036854776".word, "99999999999999999999".word, "abc".word, "".word, "1.5".word, " 1".word, "1e5".word,
     ]

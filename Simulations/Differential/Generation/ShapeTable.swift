@@ -27,35 +27,35 @@ package enum ShapeTable {
             ("hexpire", ""), ("hpexpire", ""), ("hexpireat", ""), ("hpexpireat", ""), ("httl", ""), ("hpttl", ""),
             ("hexpiretime", ""),
             ("hpexpiretime", ""), ("hpersist", ""),
-        ].map { ($0.0, "Redis has it from 7.4 on, and the usual peer is older (--field-deadlines)") } + [
+        ].map { ($0.0, "needs Redis 7.4, which is newer than the default peer (--field-ttls)") } + [
             ("acl|deluser", "Redis's own suite tests it"),
             ("acl|dryrun", "Redis's own suite tests it"),
             ("acl|getuser", "Redis's own suite tests it"),
             ("acl|list", "Redis's own suite tests it"),
             ("acl|setuser", "Redis's own suite tests it"),
             ("acl|users", "Redis's own suite tests it"),
-            ("cl.throttle", "a module's, which the peer does not have"),
-            ("cluster|countkeysinslot", "the peer is in no cluster"), ("cluster|getkeysinslot", "the peer is in no cluster"),
-            ("xgroup|help", "the text is this store's own"),
-            ("xinfo|help", "the text is this store's own"),
-            ("debug|digest", "the digest is this store's own; the cluster mode compares it between nodes"),
-            ("debug|digest-value", "the digest is this store's own"),
-            ("debug|object", "tells addresses and sizes of an implementation"),
-            ("debug|protocol", "the peer has no DEBUG; Redis's own suite tests it"),
-            ("debug|set-active-expire", "changes when memory is given back, not what is replied"),
-            ("kv.set-parameter", "Redis does not have it; sequences set the parameters of small forms with it"),
-            ("memory|usage", "counts the bytes of an implementation"),
+            ("cl.throttle", "needs a Redis module"),
+            ("cluster|countkeysinslot", "needs Redis in cluster mode"), ("cluster|getkeysinslot", "needs Redis in cluster mode"),
+            ("xgroup|help", "Coracle has its own help text"),
+            ("xinfo|help", "Coracle has its own help text"),
+            ("debug|digest", "Coracle has its own digest; cluster mode compares it between nodes"),
+            ("debug|digest-value", "Coracle has its own digest"),
+            ("debug|object", "returns implementation-specific addresses and sizes"),
+            ("debug|protocol", "DEBUG is disabled on the peer; Redis's own suite tests it"),
+            ("debug|set-active-expire", "affects only when memory is freed, not replies"),
+            ("kv.set-parameter", "Redis does not have it; sequences use it to set the encoding limits"),
+            ("memory|usage", "returns implementation-specific sizes"),
             ("kv.once", "Redis does not have it"), ("kv.subscribe", "Redis does not have it"),
-            ("object|help", "the text is this store's own"),
+            ("object|help", "Coracle has its own help text"),
             ("pfselftest", "takes seconds in Redis"),
-            ("time", "tells the time"),
+            ("time", "the reply depends on the clock"),
         ]
         + [
             "watch", "unwatch", "blmove", "blmpop", "blpop", "brpop", "brpoplpush", "bzmpop", "bzpopmax", "bzpopmin",
             "client|unblock",
             "psubscribe", "publish", "pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub", "pubsub|shardchannels",
             "pubsub|shardnumsub", "punsubscribe", "spublish", "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe",
-        ].map { ($0, "needs several connections (--crowd)") }
+        ].map { ($0, "needs several connections (--multi-client)") }
         + [
             "function|dump", "function|help", "function|kill", "function|restore", "script|debug", "script|help", "script|kill",
         ].map { ($0, "Redis's own suite tests it") }
@@ -83,7 +83,7 @@ package enum ShapeTable {
     }
 
     /// The shapes and exclusions that match no command in the table.
-    package static func strangers(_ table: CommandTable) -> [String] {
+    package static func unknownCommands(_ table: CommandTable) -> [String] {
         let data = Set(dataCommands(table))
         let named = families.flatMap { $0.shapes.map(\.fullName) } + exclusions.map(\.command)
         return named.filter { !data.contains($0) }

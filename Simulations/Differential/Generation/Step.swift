@@ -21,13 +21,13 @@ package struct Step: Equatable, Sendable {
     package var isReload: Bool { words == Step.reload.words }
     /// Marks a reload in the middle of a sequence. Only the in-process state machine executes it, because a node takes
     /// milliseconds.
-    package var isPassing = false
+    package var isIntermediate = false
 
     /// The command's name in lower case; empty when there are no words.
     package var name: String { (words.first ?? []).lowercasedText }
 
     /// The name of a mismatch in its reply. A shrunk sequence must have a mismatch with the same name.
-    var fault: String { isReload ? "debug reload" : name }
+    var mismatchName: String { isReload ? "debug reload" : name }
 
     /// The line that makes redis-cli send this command.
     package var line: String { words.map(Step.quoted).joined(separator: " ") + (pauses ? "   # then wait 5 ms" : "") }

@@ -3,13 +3,13 @@ import Database
 /// Stored encodings that no sequence can produce, each with the reason. `kvsim` and `kvfuzz` cover them.
 package enum UnreachableForms {
     private static let always: [(form: StoredForm, reason: String)] = [
-        (.commandInPieces, "a sequence's commands go through the log in one piece each")
+        (.commandInPieces, "no generated command is split into fragments")
     ]
     private static let withoutFieldDeadlines = [
         StoredForm.packedHashWithDeadlines, .hashTableWithDeadlines, .manyFieldDeadlines,
-    ].map { ($0, "Redis has deadlines of fields from 7.4 on, and the usual peer is older (--field-deadlines)") }
+    ].map { ($0, "field TTLs need Redis 7.4, which is newer than the default peer (--field-ttls)") }
 
     package static func of(_ options: SequenceOptions) -> [StoredForm] {
-        always.map(\.form) + (options.includesFieldDeadlines || options.includesOwn ? [] : withoutFieldDeadlines.map(\.0))
+        always.map(\.form) + (options.includesFieldDeadlines || options.includesCoracleOnly ? [] : withoutFieldDeadlines.map(\.0))
     }
 }

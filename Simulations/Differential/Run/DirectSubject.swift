@@ -17,8 +17,8 @@ package final class DirectSubject: Subject {
     /// Items applied so far.
     private var items: UInt64 = 0
     /// The maximum number of items per entry, and the number waiting in `body` for the next entry.
-    private var batch = 1
-    private var gathered = 0
+    private var itemsPerEntryMax = 1
+    private var pendingItems = 0
     private var readsJoin = false
     /// The encodings of the values that this sequence wrote and read back.
     package private(set) var forms = StoredForms()
@@ -48,14 +48,14 @@ package final class DirectSubject: Subject {
         database = 0
         items = 0
         forms = StoredForms()
-        batch = 1 + sequence.number % 7
+        itemsPerEntryMax = 1 + sequence.number % 7
         readsJoin = sequence.number / 7 % 2 == 1
         version = .two
-        for (name, value) in sequence.forms.parameters(isPeer: false) {
+        for (name, value) in sequence.limits.parameters(isPeer: false) {
             let reply = try run([Step(["kv.set-parameter".word, name.word, "\(value)".word])])[0]
-            if reply != "+OK\r\n".word { throw SubjectError("KV.SET-PARAMETER \(name) answers \(reply.literal)") }
+            if reply != "+OK\r\n".word { throw SubjectError("KV.SET-PARAMETER \(name) failed: \(reply.literal)") }
         }
-        version = sequence.isVersionThree ? .three : .two
+        version = sequence.isRESP3 ? .three : .two
     }
 
     package func run(_ steps: [Step]) throws(SubjectError) -> [[UInt8]] {
@@ -65,10 +65,10 @@ package final class DirectSubject: Subject {
             arguments.replace(with: step.words)
             var scope = CommandScope.local
             if case .command(let command) = CommandTable.standard.resolve(arguments) { scope = command.scope(of: arguments) }
-            if scope == .write || scope == .read && readsJoin && gathered > 0 {
+            if scope == .write || scope == .read && readsJoin && pendingItems > 0 {
                 CommandBatch.appendItem(database: database, connection: 1, arguments: arguments, to: body)
-                gathered += 1
-                if gathered == batch { apply(&replies) }
+                pendingItems += 1
+                if pendingItems == itemsPerEntryMax { apply(&replies) }
             } else {
                 apply(&replies)
                 replies.append(answer(step.words))
@@ -112,22 +112,22 @@ package final class DirectSubject: Subject {
 
     /// Applies any waiting items and collects their replies.
     private func apply(_ replies: inout [[UInt8]]) {
-        if gathered > 0 { applyEntry(&replies) }
+        if pendingItems > 0 { applyEntry(&replies) }
     }
 
     private func applyEntry(_ replies: inout [[UInt8]]) {
         time.microseconds += 1
         payload.removeAll()
         CommandBatch.beginPayload(time: time, seed: UInt64(machine.appliedIndex.rawValue) &* 0x9E37_79B9 ^ salt, to: payload)
-        if gathered > 0 {
+        if pendingItems > 0 {
             CommandBatch.appendBatchHeader(
-                owner: NodeID(1), incarnation: Incarnation(1), first: items + 1, count: gathered, byteCount: body.count,
+                owner: NodeID(1), incarnation: Incarnation(1), first: items + 1, count: pendingItems, byteCount: body.count,
                 to: payload)
             payload.append(body.view)
-            items += UInt64(gathered)
+            items += UInt64(pendingItems)
         }
         body.removeAll()
-        gathered = 0
+        pendingItems = 0
         machine.begin(payload: payload.view, index: machine.appliedIndex.next, term: Term(1))
         while machine.nextItem() {
             output.removeAll()
@@ -142,7 +142,7 @@ package final class DirectSubject: Subject {
         if command.fullName == "debug|reload" { return reload(reply) }
         guard command.name == "select", let number = parseInteger(arguments[1]), number >= 0, number < Int64(Execution.databases)
         else {
-            return reply.error("ERR a subject without a node does not answer this")
+            return reply.error("ERR this command needs a node and is not available in direct mode")
         }
         database = Int(number)
         reply.ok()

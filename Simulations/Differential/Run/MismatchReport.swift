@@ -9,8 +9,8 @@ package struct MismatchReport {
     /// - shortest: the sequence after shrinking.
     package init(title: String, original: CommandSequence, shortest: CommandSequence, mismatch: Mismatch) {
         var lines = [
-            "\(title): '\(mismatch.name)' differs (RESP\(shortest.isVersionThree ? 3 : 2), \(shortest.forms.text)); "
-                + "\(shortest.steps.count) of \(original.steps.count) commands show it:"
+            "\(title): '\(mismatch.name)' differs (RESP\(shortest.isRESP3 ? 3 : 2), \(shortest.limits.text)); "
+                + "\(shortest.steps.count) of \(original.steps.count) commands reproduce it:"
         ]
         lines += shortest.steps.map { "    " + $0.line }
         lines += ["  Coracle replies:"] + MismatchReport.indented(mismatch.ours)

@@ -33,7 +33,7 @@ package final class PairRun {
     private let coracle: any Subject
     private let peer: any Subject
     /// Alters Coracle's replies, to prove that the comparison detects it.
-    package var plant: (@Sendable (Step, [UInt8]) -> [UInt8])?
+    package var injectedBug: (@Sendable (Step, [UInt8]) -> [UInt8])?
 
     package init(coracle: any Subject, peer: any Subject) {
         self.coracle = coracle
@@ -43,7 +43,7 @@ package final class PairRun {
     /// The result of one step.
     private enum Answer {
         case reply([UInt8])
-        case scan(WholeScan)
+        case scan(FullScan)
     }
 
     /// Runs the whole sequence on the peer (Redis) and then on Coracle. After a random pop, Coracle's data is adjusted to match
@@ -72,10 +72,10 @@ package final class PairRun {
         /// The commands to send.
         var sent: [Step] = []
         /// For each step: its index in the sequence, its position in `sent`, and whether a query precedes it.
-        var places: [(index: Int, place: Int, hasQuestion: Bool)] = []
+        var positions: [(index: Int, position: Int, hasQuery: Bool)] = []
         /// The index of the first step after the batch.
         var end: Int
-        var isEmpty: Bool { places.isEmpty }
+        var isEmpty: Bool { positions.isEmpty }
 
         /// Takes steps until one must run alone. A random pop or a pause also ends the batch, as its last step.
         init(_ steps: ArraySlice<Step>) {
@@ -83,10 +83,10 @@ package final class PairRun {
             while end < steps.endIndex {
                 let step = steps[end]
                 let rule = ShapeTable.rule(of: step)
-                if rule.isAlone { return }
-                let question = PairRun.question(step, rule)
-                if let question { sent.append(question) }
-                places.append((end, sent.count, question != nil))
+                if rule.mustRunAlone { return }
+                let query = PairRun.query(step, rule)
+                if let query { sent.append(query) }
+                positions.append((end, sent.count, query != nil))
                 sent.append(step)
                 end += 1
                 if rule == .pop || step.pauses { return }
@@ -96,24 +96,24 @@ package final class PairRun {
 
     private func run(_ batch: Batch, _ theirs: [Answer], _ outcome: inout PairOutcome) throws(SubjectError) {
         let replies = try coracle.run(batch.sent)
-        for (index, place, hasQuestion) in batch.places where outcome.mismatch == nil && !outcome.endedEarly {
-            let step = batch.sent[place]
-            let before = hasQuestion ? ReplyNode(replies[place - 1]) : nil
-            let reply = planted(step, replies[place])
-            judge(index, step, .reply(reply), theirs[index], before, &outcome)
+        for (index, position, hasQuery) in batch.positions where outcome.mismatch == nil && !outcome.endedEarly {
+            let step = batch.sent[position]
+            let before = hasQuery ? ReplyNode(replies[position - 1]) : nil
+            let reply = withInjectedBug(step, replies[position])
+            compare(index, step, .reply(reply), theirs[index], before, &outcome)
             if ShapeTable.rule(of: step) == .pop, outcome.mismatch == nil, case .reply(let theirs) = theirs[index] {
-                try follow(step, reply, theirs)
+                try reconcilePop(step, reply, theirs)
             }
         }
         if batch.sent[batch.sent.count - 1].pauses { try coracle.pause() }
     }
 
-    private func planted(_ step: Step, _ reply: [UInt8]) -> [UInt8] { plant.map { $0(step, reply) } ?? reply }
+    private func withInjectedBug(_ step: Step, _ reply: [UInt8]) -> [UInt8] { injectedBug.map { $0(step, reply) } ?? reply }
 
     /// The end of the steps that can be pipelined: before one that must run alone, or after a pause.
-    private static func batchEnd(_ steps: [Step], _ begin: Int, _ isAlone: (Step) -> Bool) -> Int {
+    private static func batchEnd(_ steps: [Step], _ begin: Int, _ mustRunAlone: (Step) -> Bool) -> Int {
         var end = begin
-        while end < steps.count, !isAlone(steps[end]) {
+        while end < steps.count, !mustRunAlone(steps[end]) {
             end += 1
             if steps[end - 1].pauses { break }
         }
@@ -127,7 +127,7 @@ package final class PairRun {
         var begin = 0
         while begin < steps.count {
             let end = PairRun.batchEnd(steps, begin) {
-                $0.isReload || $0.name == "dbsize" || PairRun.isScan($0) || PairRun.names(consumer: $0) != nil
+                $0.isReload || $0.name == "dbsize" || PairRun.isScan($0) || PairRun.consumerCreation(for: $0) != nil
             }
             if end > begin {
                 for reply in try peer.run(Array(steps[begin..<end])) { answers.append(.reply(reply)) }
@@ -139,14 +139,14 @@ package final class PairRun {
                 answers.append(.reply("+OK\r\n".word))
             } else if PairRun.isScan(steps[begin]) {
                 answers.append(.scan(try PairRun.scan(steps[begin], peer)))
-            } else if let consumer = PairRun.names(consumer: steps[begin]) {
+            } else if let consumer = PairRun.consumerCreation(for: steps[begin]) {
                 // Redis 7.2 always creates the consumer, but 7.0 only if there is something to deliver.
                 let reply = try peer.run([steps[begin]])[0]
                 answers.append(.reply(reply))
                 if ReplyNode(reply)?.isError == false { _ = try peer.run(consumer) }
             } else {
                 // Redis's DBSIZE counts expired keys that are not removed yet. KEYS leaves them out.
-                let replies = try peer.run([ReplyRule.Elements.keys.question([]), steps[begin]])
+                let replies = try peer.run([ReplyRule.Elements.keys.query([]), steps[begin]])
                 let isCount = ReplyNode(replies[1])?.integer != nil
                 answers.append(.reply(isCount ? ":\(ReplyNode(replies[0])?.elements.count ?? 0)\r\n".word : replies[1]))
             }
@@ -156,7 +156,7 @@ package final class PairRun {
     }
 
     /// The commands that create a command's consumer in all the streams that it names; nil for commands without a consumer.
-    private static func names(consumer step: Step) -> [Step]? {
+    private static func consumerCreation(for step: Step) -> [Step]? {
         let words = step.words
         func create(_ key: Word, _ group: Word, _ consumer: Word) -> Step {
             Step(["xgroup".word, "createconsumer".word, key, group, consumer])
@@ -177,16 +177,16 @@ package final class PairRun {
     // MARK: steps that need extra queries
 
     /// The query to send to Coracle before a step, if checking its reply needs the earlier state.
-    private static func question(_ step: Step, _ rule: ReplyRule) -> Step? {
+    private static func query(_ step: Step, _ rule: ReplyRule) -> Step? {
         switch rule {
-        case .randomKey: return ReplyRule.Elements.keys.question([])
-        case .choice(let elements, _): return step.words.count > 1 ? elements.question(step.words[1]) : nil
-        case .pop: return step.words.count > 1 ? ReplyRule.Elements.members.question(step.words[1]) : nil
+        case .randomKey: return ReplyRule.Elements.keys.query([])
+        case .choice(let elements, _): return step.words.count > 1 ? elements.query(step.words[1]) : nil
+        case .pop: return step.words.count > 1 ? ReplyRule.Elements.members.query(step.words[1]) : nil
         default: break
         }
         if KnownDifference.isLexical(step) {
-            let place = step.name == "zrangestore" ? 2 : 1
-            return step.words.count > place ? ReplyRule.Elements.scores.question(step.words[place]) : nil
+            let position = step.name == "zrangestore" ? 2 : 1
+            return step.words.count > position ? ReplyRule.Elements.scores.query(step.words[position]) : nil
         }
         if step.name == "object", step.words.count == 3 { return Step(["type".word, step.words[2]]) }
         return nil
@@ -194,47 +194,52 @@ package final class PairRun {
 
     /// Runs a scan or a DUMP.
     private func runAlone(_ index: Int, _ step: Step, _ theirs: Answer, _ outcome: inout PairOutcome) throws(SubjectError) {
-        if PairRun.isScan(step) { return judge(index, step, .scan(try PairRun.scan(step, coracle)), theirs, nil, &outcome) }
-        let reply = planted(step, try coracle.run([step])[0])
-        judge(index, step, .reply(reply), theirs, nil, &outcome)
-        if outcome.mismatch == nil, case .reply(let theirs) = theirs, let wrong = try exchange(step, reply, theirs) {
+        if PairRun.isScan(step) { return compare(index, step, .scan(try PairRun.scan(step, coracle)), theirs, nil, &outcome) }
+        let reply = withInjectedBug(step, try coracle.run([step])[0])
+        compare(index, step, .reply(reply), theirs, nil, &outcome)
+        if outcome.mismatch == nil, case .reply(let theirs) = theirs, let problem = try crossRestore(step, reply, theirs) {
             outcome.mismatch = Mismatch(
-                index: index, line: step.line, name: step.fault, ours: reply.literal, theirs: theirs.literal, note: wrong)
+                index: index, line: step.line, name: step.mismatchName, ours: reply.literal, theirs: theirs.literal, note: problem
+            )
         }
         if step.pauses { try coracle.pause() }
     }
 
     /// Restores each side's DUMP payload on the other. Redis's payload must give Coracle's value, and so must Coracle's payload
     /// after a round trip through Redis. Returns nil on success. The peer has already finished the sequence.
-    private func exchange(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) -> String? {
+    private func crossRestore(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) -> String? {
         guard let ours = ReplyNode(ours), let theirs = ReplyNode(theirs), !ours.isError, !ours.isNull, !theirs.isNull else {
             return nil
         }
         let key = "kvdiff-moved".word
         func restore(_ payload: Word) -> Step { Step(["restore".word, key, "0".word, payload, "replace".word]) }
-        let stay = try peer.run([restore(ours.text), Step(["dump".word, key])])
-        if stay[0] != "+OK\r\n".word { return "Redis does not take Coracle's payload: \(stay[0].literal)" }
-        guard let returned = ReplyNode(stay[1]) else { return "Redis does not dump what it took" }
+        let roundTrip = try peer.run([restore(ours.text), Step(["dump".word, key])])
+        if roundTrip[0] != "+OK\r\n".word { return "Redis rejected Coracle's DUMP payload: \(roundTrip[0].literal)" }
+        guard let returned = ReplyNode(roundTrip[1]) else { return "Redis failed to DUMP the restored key" }
         defer { _ = try? coracle.run([Step(["del".word, key]), Step(["del".word, key + key])]) }
-        for (payload, whose) in [(theirs.text, "Redis's own payload"), (returned.text, "what came back from Redis")] {
+        for (payload, origin) in [
+            (theirs.text, "Redis's DUMP payload"), (returned.text, "its own payload after a round trip through Redis"),
+        ] {
             let copy = Step(["copy".word, step.words[1], key + key, "replace".word])
             let same = Step(["debug".word, "digest-value".word, key, key + key])
             let replies = try coracle.run([
                 restore(payload), copy, Step(["persist".word, key + key]), same, Step(["type".word, key]),
             ])
-            if replies[0] != "+OK\r\n".word { return "Coracle does not take \(whose): \(replies[0].literal)" }
+            if replies[0] != "+OK\r\n".word { return "Coracle rejected \(origin): \(replies[0].literal)" }
             // Streams contain times, and a HyperLogLog's header caches its last count.
             if replies[4] == "+stream\r\n".word || ours.text.dropFirst(2).starts(with: "HYLL".word) || ours.text.count > 2000 {
                 continue
             }
-            guard let digests = ReplyNode(replies[3])?.elements, digests.count == 2 else { return "there is no digest" }
-            if digests[0] != digests[1] { return "\(whose) does not make the same value" }
+            guard let digests = ReplyNode(replies[3])?.elements, digests.count == 2 else {
+                return "DEBUG DIGEST-VALUE did not return two digests"
+            }
+            if digests[0] != digests[1] { return "Coracle restored a different value from \(origin)" }
         }
         return nil
     }
 
     /// Makes Coracle's set match the peer's after SPOP: puts back Coracle's choice and removes the peer's.
-    private func follow(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) {
+    private func reconcilePop(_ step: Step, _ ours: [UInt8], _ theirs: [UInt8]) throws(SubjectError) {
         guard ours != theirs, let ours = ReplyNode(ours), let theirs = ReplyNode(theirs) else { return }
         let mine = ours.isAggregate ? ours.elements.map(\.text) : [ours.text]
         let taken = theirs.isAggregate ? theirs.elements.map(\.text) : [theirs.text]
@@ -247,19 +252,21 @@ package final class PairRun {
     }
 
     /// Whether a scan starts at cursor 0.
-    private static func isWhole(_ step: Step) -> Bool {
-        let place = step.name == "scan" ? 1 : 2
-        return place < step.words.count && step.words[place] == "0".word
+    private static func startsAtCursorZero(_ step: Step) -> Bool {
+        let position = step.name == "scan" ? 1 : 2
+        return position < step.words.count && step.words[position] == "0".word
     }
 
     /// Follows a scan from its cursor to the end.
-    private static func scan(_ step: Step, _ subject: any Subject) throws(SubjectError) -> WholeScan {
-        var scan = WholeScan()
+    private static func scan(_ step: Step, _ subject: any Subject) throws(SubjectError) -> FullScan {
+        var scan = FullScan()
         var step = step
-        let place = step.name == "scan" ? 1 : 2
+        let position = step.name == "scan" ? 1 : 2
         guard case .scan(let elements) = ShapeTable.rule(of: step) else { return scan }
         for _ in 0..<100_000 {
-            guard let reply = ReplyNode(try subject.run([step])[0]) else { throw SubjectError("not a reply") }
+            guard let reply = ReplyNode(try subject.run([step])[0]) else {
+                throw SubjectError("a scan returned an invalid RESP reply")
+            }
             guard reply.isAggregate, reply.elements.count == 2 else {
                 scan.failure = reply
                 return scan
@@ -270,15 +277,15 @@ package final class PairRun {
             } else {
                 for element in found { scan.found[element.text] = [] }
             }
-            if reply.elements[0].text == "0".word || place >= step.words.count { return scan }
-            step.words[place] = reply.elements[0].text
+            if reply.elements[0].text == "0".word || position >= step.words.count { return scan }
+            step.words[position] = reply.elements[0].text
         }
-        throw SubjectError("a scan does not end: \(step.line)")
+        throw SubjectError("a scan did not finish: \(step.line)")
     }
 
     // MARK: comparison
 
-    private func judge(
+    private func compare(
         _ index: Int, _ step: Step, _ ours: Answer, _ theirs: Answer, _ before: ReplyNode?, _ outcome: inout PairOutcome
     ) {
         outcome.compared += 1
@@ -287,22 +294,23 @@ package final class PairRun {
         case (.scan(let mine), .scan(let other)):
             if case .scan(let elements) = ShapeTable.rule(of: step), mine.agrees(other, elements) { return }
             // From any cursor but 0, a scan's result depends on the layout of the hash tables.
-            if mine.failure == nil, other.failure == nil, !PairRun.isWhole(step) { return }
-            if let failure = other.failure, let went = ReplyNode("*0\r\n".word),
-                let known = KnownDifference.explain(KnownDifference.Case(step: step, ours: went, theirs: failure, before: nil))
+            if mine.failure == nil, other.failure == nil, !PairRun.startsAtCursorZero(step) { return }
+            if let failure = other.failure, let emptyReply = ReplyNode("*0\r\n".word),
+                let known = KnownDifference.explain(
+                    KnownDifference.Case(step: step, ours: emptyReply, theirs: failure, before: nil))
             {
                 outcome.differences[known.name, default: 0] += 1
                 return
             }
             outcome.mismatch = Mismatch(
-                index: index, line: step.line, name: step.fault, ours: mine.description, theirs: other.description)
+                index: index, line: step.line, name: step.mismatchName, ours: mine.description, theirs: other.description)
             return
         case (.reply(let mine), .reply(let other)):
             if mine == other && !KnownDifference.isLexical(step) { return }
             guard let ours = ReplyNode(mine), let theirs = ReplyNode(other) else {
                 outcome.mismatch = Mismatch(
-                    index: index, line: step.line, name: step.fault, ours: mine.literal, theirs: other.literal,
-                    note: "not one RESP reply")
+                    index: index, line: step.line, name: step.mismatchName, ours: mine.literal, theirs: other.literal,
+                    note: "expected exactly one RESP reply")
                 return
             }
             let found = KnownDifference.Case(step: step, ours: ours, theirs: theirs, before: before)
@@ -313,10 +321,12 @@ package final class PairRun {
             }
             if mine == other || agrees(step, ours, theirs, before, &note) { return }
             outcome.mismatch = Mismatch(
-                index: index, line: step.line, name: step.fault, ours: ours.description, theirs: theirs.description, note: note)
+                index: index, line: step.line, name: step.mismatchName, ours: ours.description, theirs: theirs.description,
+                note: note)
         default:
             outcome.mismatch = Mismatch(
-                index: index, line: step.line, name: step.fault, ours: "", theirs: "", note: "the sides took the step differently"
+                index: index, line: step.line, name: step.mismatchName, ours: "", theirs: "",
+                note: "only one side ran the step as a scan"
             )
         }
     }
@@ -333,8 +343,8 @@ package final class PairRun {
         case .pop: choice = RandomChoice(elements: .members, option: nil, step: step, before: before)
         default: return rule.agrees(step, ours, theirs)
         }
-        guard let wrong = choice.judge(ours, theirs) else { return true }
-        note = wrong
+        guard let problem = choice.problem(ours, theirs) else { return true }
+        note = problem
         return false
     }
 

@@ -19,16 +19,16 @@ package struct Shrinker {
         var found = mismatch
         best.steps = Array(best.steps.prefix(mismatch.index + 1))
         if let again = attempt(best, mismatch) { found = again } else { return (sequence, mismatch) }
-        for simpler in [{ $0.isVersionThree = false }, { $0.forms = .usual }] as [(inout CommandSequence) -> Void] {
+        for simpler in [{ $0.isRESP3 = false }, { $0.limits = .defaults }] as [(inout CommandSequence) -> Void] {
             var candidate = best
             simpler(&candidate)
-            if candidate != best, let again = attempt(candidate, found) { (best, found) = (cut(candidate, again), again) }
+            if candidate != best, let again = attempt(candidate, found) { (best, found) = (truncated(candidate, again), again) }
         }
         var size = 0
         repeat {
             size = best.steps.reduce(0) { $0 + $1.words.count }
             dropSteps(&best, &found)
-            shortenWords(&best, &found)
+            shortenArguments(&best, &found)
         } while budget > 0 && best.steps.reduce(0, { $0 + $1.words.count }) < size
         return (best, found)
     }
@@ -41,7 +41,7 @@ package struct Shrinker {
         return found
     }
 
-    private func cut(_ sequence: CommandSequence, _ mismatch: Mismatch) -> CommandSequence {
+    private func truncated(_ sequence: CommandSequence, _ mismatch: Mismatch) -> CommandSequence {
         var sequence = sequence
         sequence.steps = Array(sequence.steps.prefix(mismatch.index + 1))
         return sequence
@@ -56,7 +56,7 @@ package struct Shrinker {
                 var candidate = best
                 candidate.steps.removeSubrange(begin..<min(begin + part, best.steps.count - 1))
                 if let again = attempt(candidate, found) {
-                    (best, found) = (cut(candidate, again), again)
+                    (best, found) = (truncated(candidate, again), again)
                 } else {
                     begin += part
                 }
@@ -67,45 +67,45 @@ package struct Shrinker {
     }
 
     /// Drops arguments and shortens the remaining ones.
-    private mutating func shortenWords(_ best: inout CommandSequence, _ found: inout Mismatch) {
+    private mutating func shortenArguments(_ best: inout CommandSequence, _ found: inout Mismatch) {
         var index = 0
         while index < best.steps.count {
-            var place = best.steps[index].words.count - 1
-            while place > 0 {
-                for words in Shrinker.shorter(best.steps[index].words, place) {
+            var position = best.steps[index].words.count - 1
+            while position > 0 {
+                for words in Shrinker.shorter(best.steps[index].words, position) {
                     var candidate = best
                     candidate.steps[index].words = words
                     if let again = attempt(candidate, found) {
-                        (best, found) = (cut(candidate, again), again)
+                        (best, found) = (truncated(candidate, again), again)
                         break
                     }
                 }
                 if index >= best.steps.count { return }
-                place = min(place - 1, best.steps[index].words.count - 1)
+                position = min(position - 1, best.steps[index].words.count - 1)
             }
             index += 1
         }
     }
 
     /// Variants of a command with one or two arguments removed, or with one shortened. None has a short TTL.
-    private static func shorter(_ words: [Word], _ place: Int) -> [[Word]] {
+    private static func shorter(_ words: [Word], _ position: Int) -> [[Word]] {
         var candidates: [[Word]] = []
         var without = words
-        without.remove(at: place)
-        if place < without.count {
+        without.remove(at: position)
+        if position < without.count {
             var twoLess = without
-            twoLess.remove(at: place)
+            twoLess.remove(at: position)
             candidates.append(twoLess)
         }
         candidates.append(without)
-        let word = words[place]
+        let word = words[position]
         var texts: [Word] = []
         if word.count > 1 { texts.append("a".word) }
         if word.count > 1 || (word.first ?? 0x30) > 0x39 { texts.append("0".word) }
         if word.count > 3, word.contains(where: { $0 < 0x30 || $0 > 0x39 }) { texts.append(Word(word.prefix(word.count / 2))) }
         for text in texts {
             var candidate = words
-            candidate[place] = text
+            candidate[position] = text
             candidates.append(candidate)
         }
         return candidates

@@ -39,7 +39,7 @@ extension Generator {
     func integer() -> Word {
         switch random.index(below: 10) {
         case 0: pick(["9223372036854775807", "-9223372036854775808", "9223372036854775806", "-9223372036854775807"]).word
-        case 1: pick(Generator.strangeIntegers)
+        case 1: pick(Generator.invalidIntegers)
         case 2: "\(number(-1_000_000...1_000_000))".word
         case 3: "\(FormBorders.drawInteger(&random))".word
         default: "\(number(-10...20))".word
@@ -49,7 +49,7 @@ extension Generator {
     /// An offset or rank into a short value: near either end, far out of range or invalid.
     func index() -> Word {
         switch random.index(below: 24) {
-        case 0: pick(Generator.strangeIntegers)
+        case 0: pick(Generator.invalidIntegers)
         case 1: pick(["9223372036854775807", "-9223372036854775808", "9999999999", "-9999999999"]).word
         case 2: pick(["100", "-100", "1000"]).word
         default: "\(number(-6...8))".word
@@ -59,7 +59,7 @@ extension Generator {
     /// A count, usually small.
     func count() -> Word {
         switch random.index(below: 24) {
-        case 0: pick(Generator.strangeIntegers)
+        case 0: pick(Generator.invalidIntegers)
         case 1: pick(["9223372036854775807", "9999999999", "1000", "-9223372036854775808"]).word
         case 2: "-1".word
         case 3: "0".word
@@ -138,7 +138,7 @@ extension Generator {
     /// A junk argument. It never causes a reply or value of megabytes, or a short TTL.
     func strange() -> Word {
         switch random.index(below: 5) {
-        case 0: pick(Generator.strangeIntegers)
+        case 0: pick(Generator.invalidIntegers)
         case 1: value()
         case 2: anyKey()
         case 3:
@@ -154,7 +154,7 @@ extension Generator {
         }
     }
 
-    private static let strangeIntegers: [Word] = [
+    private static let invalidIntegers: [Word] = [
         "".word, "abc".word, "1.5".word, " 1".word, "1 ".word, "+1".word, "-0".word, "007".word, "0x10".word, "1e3".word,
         "9223372036854775808".word, "-9223372036854775809".word, "18446744073709551616".word, [0x31, 0],
         "99999999999999999999999999".word,

@@ -1,49 +1,49 @@
 import Base
 
 /// One command of one of several connections.
-package struct CrowdStep: Equatable, Sendable {
+package struct MultiClientStep: Equatable, Sendable {
     package var connection: Int
     /// A word `%3` stands for the id that the server gave connection 3.
     package var words: [Word]
     /// Whether it blocks with a short timeout.
-    package var endsSoon = false
+    package var hasShortTimeout = false
 
-    package init(_ connection: Int, _ text: String, endsSoon: Bool = false) {
+    package init(_ connection: Int, _ text: String, hasShortTimeout: Bool = false) {
         self.connection = connection
         words = Step(text).words
-        self.endsSoon = endsSoon
+        self.hasShortTimeout = hasShortTimeout
     }
 
     /// The step as shown in reports.
     package var line: String { "[\(connection)] " + Step(words).line }
 }
 
-/// A "crowd": a sequence of commands on several connections, with transactions, blocking commands and pub/sub. Each command is
+/// A sequence of commands on several connections, with transactions, blocking commands and pub/sub. Each command is
 /// sent once the previous one has taken full effect.
-package struct CrowdSequence: Equatable, Sendable {
+package struct MultiClientSequence: Equatable, Sendable {
     package var number: Int
-    package var isVersionThree: Bool
+    package var isRESP3: Bool
     package var connections: Int
-    package var steps: [CrowdStep]
+    package var steps: [MultiClientStep]
 
-    package init(_ steps: [CrowdStep], connections: Int, isVersionThree: Bool = false) {
+    package init(_ steps: [MultiClientStep], connections: Int, isRESP3: Bool = false) {
         number = 0
-        self.isVersionThree = isVersionThree
+        self.isRESP3 = isRESP3
         self.connections = connections
         self.steps = steps
     }
 
-    /// Makes sequence `number` of a seed.
+    /// Generates sequence `number` of a seed.
     package init(seed: UInt64, number: Int, length: Int) {
-        var drawer = CrowdDrawer(seed: seed &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(number) &* 0xD6E8_FEB8_6659_FD93)
+        var generator = MultiClientGenerator(seed: seed &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(number) &* 0xD6E8_FEB8_6659_FD93)
         self.number = number
-        isVersionThree = drawer.isVersionThree
-        connections = drawer.connections
-        steps = (0..<length).map { _ in drawer.draw() }
+        isRESP3 = generator.isRESP3
+        connections = generator.connections
+        steps = (0..<length).map { _ in generator.draw() }
     }
 
     /// The commands that compare the final state.
-    package static let last: [Step] =
+    package static let finalChecks: [Step] =
         ["l0", "l1", "l2"].map { Step("lrange \($0) 0 -1") } + ["z0", "z1"].map { Step("zrange \($0) 0 -1 withscores") }
         + [Step("xrange s0 - +"), pending, Step("mget c0 c1"), Step("dbsize")]
 
@@ -58,22 +58,22 @@ package struct CrowdSequence: Equatable, Sendable {
 }
 
 /// Generates the commands of a multi-connection sequence.
-private struct CrowdDrawer {
+private struct MultiClientGenerator {
     var random: RandomGenerator
-    let isVersionThree: Bool
+    let isRESP3: Bool
     let connections: Int
     /// Which connections are inside MULTI, as far as the generator can know.
-    private var isGathering: [Bool]
+    private var isInTransaction: [Bool]
     /// Which have sent SUBSCRIBE or PSUBSCRIBE.
-    private var mayListen: [Bool]
+    private var maySubscribe: [Bool]
     private var entries = 0
 
     init(seed: UInt64) {
         random = RandomGenerator(seed: seed)
-        isVersionThree = random.chance(1, in: 2)
+        isRESP3 = random.chance(1, in: 2)
         connections = 2 + random.index(below: 5)
-        isGathering = [Bool](repeating: false, count: connections)
-        mayListen = isGathering
+        isInTransaction = [Bool](repeating: false, count: connections)
+        maySubscribe = isInTransaction
     }
 
     private mutating func pick(_ texts: String...) -> String { texts[random.index(below: texts.count)] }
@@ -84,55 +84,59 @@ private struct CrowdDrawer {
     private mutating func key() -> String { pick(list(), list(), sortedSet(), text(), "s0") }
     private mutating func number() -> Int { 1 + random.index(below: 3) }
 
-    mutating func draw() -> CrowdStep {
+    mutating func draw() -> MultiClientStep {
         let connection = random.index(below: connections)
         switch random.index(below: 20) {
-        case 0...5: return CrowdStep(connection, put())
+        case 0...5: return MultiClientStep(connection, write())
         case 6...11:
             // Connection 0 never blocks, so the sequence can always continue.
-            if connection == 0 { return CrowdStep(connection, put()) }
+            if connection == 0 { return MultiClientStep(connection, write()) }
             // A command in a transaction does not block. One with a short timeout ends before the next step.
-            let endsSoon = random.chance(1, in: 8)
-            return CrowdStep(connection, wait(endsSoon ? "0.01" : "0", endsSoon ? 10 : 0), endsSoon: endsSoon)
-        case 12...15: return CrowdStep(connection, transaction(connection))
-        case 16: return CrowdStep(connection, channel(connection))
+            let hasShortTimeout = random.chance(1, in: 8)
+            return MultiClientStep(
+                connection, blockingCommand(hasShortTimeout ? "0.01" : "0", hasShortTimeout ? 10 : 0),
+                hasShortTimeout: hasShortTimeout)
+        case 12...15: return MultiClientStep(connection, transaction(connection))
+        case 16: return MultiClientStep(connection, channel(connection))
         case 17:
             // Choose a connection that is on the same node in a three-node cluster.
             let others = (0..<connections).filter { $0 % 3 == connection % 3 }
             let other = others[random.index(below: others.count)]
-            return CrowdStep(connection, "client unblock %\(other) " + pick("", "timeout", "error"))
+            return MultiClientStep(connection, "client unblock %\(other) " + pick("", "timeout", "error"))
         case 18: return script(connection)
-        default: return CrowdStep(connection, other())
+        default: return MultiClientStep(connection, other())
         }
     }
 
     /// A script or function command, which may be inside a transaction.
-    private mutating func script(_ connection: Int) -> CrowdStep {
+    private mutating func script(_ connection: Int) -> MultiClientStep {
         switch random.index(below: 10) {
         case 0...1:
-            var step = CrowdStep(connection, "function load replace")
-            step.words.append(CrowdDrawer.library)
+            var step = MultiClientStep(connection, "function load replace")
+            step.words.append(MultiClientGenerator.library)
             return step
-        case 2...3: return CrowdStep(connection, "fcall crowd 1 \(text()) \(value())")
-        case 4: return CrowdStep(connection, "fcall_ro crowd 1 \(text()) \(value())")
-        case 5: return CrowdStep(connection, "eval redis.call('set',KEYS[1],'5')error('middle') 1 \(text())")
-        case 6: return CrowdStep(connection, "eval_ro return{redis.pcall('get',KEYS[1]),redis.pcall('incr',KEYS[1])} 1 \(text())")
+        case 2...3: return MultiClientStep(connection, "fcall update 1 \(text()) \(value())")
+        case 4: return MultiClientStep(connection, "fcall_ro update 1 \(text()) \(value())")
+        case 5: return MultiClientStep(connection, "eval redis.call('set',KEYS[1],'5')error('middle') 1 \(text())")
+        case 6:
+            return MultiClientStep(
+                connection, "eval_ro return{redis.pcall('get',KEYS[1]),redis.pcall('incr',KEYS[1])} 1 \(text())")
         case 7:
-            return CrowdStep(
+            return MultiClientStep(
                 connection, "eval return{redis.pcall('blmpop',0,1,KEYS[1],'left'),false,{err='MINE'}} 1 \(list())")
-        case 8: return CrowdStep(connection, "eval redis.setresp(3)return{redis.call('hgetall','none'),true} 0")
+        case 8: return MultiClientStep(connection, "eval redis.setresp(3)return{redis.call('hgetall','none'),true} 0")
         default:
-            if getsOwnMessageWithinReply(connection) { return CrowdStep(connection, "ping") }
-            return CrowdStep(connection, "eval return(redis.call('publish',KEYS[1],'x')) 1 n2")
+            if getsOwnMessageWithinReply(connection) { return MultiClientStep(connection, "ping") }
+            return MultiClientStep(connection, "eval return(redis.call('publish',KEYS[1],'x')) 1 n2")
         }
     }
 
     private static let library = Word(
-        "#!lua name=crowd\nredis.register_function('crowd',function(k,a)return{redis.call('getset',k[1],a[1]),redis.call('rpush','l0',a[1])}end)"
+        "#!lua name=kvdiff\nredis.register_function('update',function(k,a)return{redis.call('getset',k[1],a[1]),redis.call('rpush','l0',a[1])}end)"
             .utf8)
 
     /// A write that may unblock a client.
-    private mutating func put() -> String {
+    private mutating func write() -> String {
         switch random.index(below: 14) {
         case 0...3: return pick("rpush", "lpush") + " \(list()) \(value())"
         case 4: return "rpush \(list()) \(value()) \(value()) \(value())"
@@ -152,7 +156,7 @@ private struct CrowdDrawer {
         }
     }
 
-    private mutating func wait(_ seconds: String, _ milliseconds: Int) -> String {
+    private mutating func blockingCommand(_ seconds: String, _ milliseconds: Int) -> String {
         // If several keys are non-empty, Redis 7.0 pops from the one that changed first, and 7.2 from the first in the command.
         // So only one of the keys is ever filled.
         let keys = (random.chance(1, in: 3) ? "l9 " : "") + list()
@@ -172,35 +176,35 @@ private struct CrowdDrawer {
     }
 
     private mutating func transaction(_ connection: Int) -> String {
-        if isGathering[connection] {
+        if isInTransaction[connection] {
             switch random.index(below: 8) {
             case 0...2:
-                isGathering[connection] = false
+                isInTransaction[connection] = false
                 return "exec"
             case 3:
-                isGathering[connection] = false
+                isInTransaction[connection] = false
                 return "discard"
             case 4: return "incr \(text())"
             case 5: return pick("nonsense", "get", "multi", "watch c0", "select 1", "unwatch")
-            default: return put()
+            default: return write()
             }
         }
         switch random.index(below: 5) {
         case 0...1: return "watch \(key())" + (random.chance(1, in: 3) ? " \(key())" : "")
         case 2: return pick("unwatch", "exec", "discard", "reset")
         default:
-            isGathering[connection] = true
+            isInTransaction[connection] = true
             return "multi"
         }
     }
 
     /// Before Redis 7.2, a client's own message appears in the middle of the reply to its EXEC.
-    private func getsOwnMessageWithinReply(_ connection: Int) -> Bool { isGathering[connection] && mayListen[connection] }
+    private func getsOwnMessageWithinReply(_ connection: Int) -> Bool { isInTransaction[connection] && maySubscribe[connection] }
 
     private mutating func channel(_ connection: Int) -> String {
         switch random.index(below: 6) {
         case 0...1:
-            mayListen[connection] = true
+            maySubscribe[connection] = true
             return pick("subscribe n0", "subscribe n1", "subscribe n0 n1", "psubscribe n*", "psubscribe n*")
         // Name the channels, because UNSUBSCRIBE without arguments replies in an unspecified order.
         case 2: return pick("unsubscribe n1 n0", "punsubscribe", "unsubscribe n0")

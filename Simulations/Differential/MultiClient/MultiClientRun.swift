@@ -1,51 +1,53 @@
 import Base
 
 /// A server with several connections.
-package protocol CrowdSubject: AnyObject {
+package protocol MultiClientSubject: AnyObject {
     /// Drops all data and all connections, and opens new ones.
-    func begin(_ sequence: CrowdSequence) throws(SubjectError)
+    func begin(_ sequence: MultiClientSequence) throws(SubjectError)
     /// Whether a connection is still waiting for a reply.
     func isWaiting(_ connection: Int) -> Bool
     /// Sends a command and waits until it has taken full effect. Returns what each connection received.
-    func run(_ step: CrowdStep) throws(SubjectError) -> [[[UInt8]]]
+    func run(_ step: MultiClientStep) throws(SubjectError) -> [[[UInt8]]]
     /// The reply to a command sent on a separate control connection.
     func ask(_ step: Step) throws(SubjectError) -> [UInt8]
 }
 
-/// Runs a multi-connection sequence (a "crowd") on two servers, and compares what each connection receives after every command.
-package final class CrowdRun {
-    private let coracle: any CrowdSubject
-    private let peer: any CrowdSubject
+/// Runs a multi-connection sequence on two servers, and compares what each connection receives after every command.
+package final class MultiClientRun {
+    private let coracle: any MultiClientSubject
+    private let peer: any MultiClientSubject
     /// Alters the output of Coracle's connections, to prove that the comparison detects it.
-    package var plant: (@Sendable ([[[UInt8]]]) -> [[[UInt8]]])?
+    package var injectedBug: (@Sendable ([[[UInt8]]]) -> [[[UInt8]]])?
     /// The numbers of commands compared, of commands that blocked, and of deliveries to a connection other than the sender.
     package private(set) var compared = 0
     package private(set) var waited = 0
     package private(set) var served = 0
 
-    package init(coracle: any CrowdSubject, peer: any CrowdSubject) {
+    package init(coracle: any MultiClientSubject, peer: any MultiClientSubject) {
         self.coracle = coracle
         self.peer = peer
     }
 
     /// Runs a sequence; returns the first difference.
-    package func run(_ sequence: CrowdSequence) throws(SubjectError) -> Mismatch? {
+    package func run(_ sequence: MultiClientSequence) throws(SubjectError) -> Mismatch? {
         try peer.begin(sequence)
         try coracle.begin(sequence)
         for (index, step) in sequence.steps.enumerated() {
             // A blocked connection sends nothing.
             if peer.isWaiting(step.connection) { continue }
-            let theirs = CrowdRun.ordered(try peer.run(step))
-            var ours = CrowdRun.ordered(try coracle.run(step))
-            if let plant { ours = plant(ours) }
+            let theirs = MultiClientRun.ordered(try peer.run(step))
+            var ours = MultiClientRun.ordered(try coracle.run(step))
+            if let injectedBug { ours = injectedBug(ours) }
             compared += 1
             waited += peer.isWaiting(step.connection) ? 1 : 0
             served += theirs.indices.count { $0 != step.connection && !theirs[$0].isEmpty }
             if ours != theirs { return mismatch(index, step.line, step.words[0].lowercasedText, shown(ours), shown(theirs)) }
         }
-        for step in CrowdSequence.last {
+        for step in MultiClientSequence.finalChecks {
             let (ours, theirs) = (try coracle.ask(step), try peer.ask(step))
-            if ours != theirs { return mismatch(sequence.steps.count - 1, step.line, "the end", ours.literal, theirs.literal) }
+            if ours != theirs {
+                return mismatch(sequence.steps.count - 1, step.line, "final state", ours.literal, theirs.literal)
+            }
         }
         return nil
     }
@@ -73,11 +75,13 @@ package final class CrowdRun {
 
     private func shown(_ replies: [[[UInt8]]]) -> String {
         let lines = replies.enumerated().flatMap { connection, replies in replies.map { "[\(connection)] \($0.literal)" } }
-        return lines.isEmpty ? "nothing" : lines.joined(separator: "\n")
+        return lines.isEmpty ? "(no output)" : lines.joined(separator: "\n")
     }
 
     /// The shortest sequence found that still shows the difference.
-    package func shrink(_ sequence: CrowdSequence, _ mismatch: Mismatch) throws(SubjectError) -> (CrowdSequence, Mismatch) {
+    package func shrink(_ sequence: MultiClientSequence, _ mismatch: Mismatch) throws(SubjectError) -> (
+        MultiClientSequence, Mismatch
+    ) {
         var (best, found) = (sequence, mismatch)
         best.steps = Array(best.steps.prefix(mismatch.index + 1))
         var part = max(1, best.steps.count / 2)
@@ -99,10 +103,10 @@ package final class CrowdRun {
     }
 
     /// Formats a difference for the report.
-    package static func report(_ title: String, _ sequence: CrowdSequence, _ mismatch: Mismatch) -> String {
+    package static func report(_ title: String, _ sequence: MultiClientSequence, _ mismatch: Mismatch) -> String {
         let steps = sequence.steps.map { "    " + $0.line }
         let lines =
-            ["\(title): '\(mismatch.name)' differs (RESP\(sequence.isVersionThree ? 3 : 2)), at \(mismatch.line):"] + steps
+            ["\(title): '\(mismatch.name)' differs (RESP\(sequence.isRESP3 ? 3 : 2)), at \(mismatch.line):"] + steps
             + ["  Coracle:", mismatch.ours, "  Redis:", mismatch.theirs]
         return lines.joined(separator: "\n") + "\n"
     }

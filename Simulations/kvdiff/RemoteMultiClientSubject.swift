@@ -8,31 +8,31 @@ import RESP
 ///
 /// A command has taken full effect when the server counts every client without a reply as blocked. On a cluster, a write through
 /// each node comes first, so that all nodes have applied the earlier commands.
-final class RemoteCrowd: CrowdSubject {
+final class RemoteMultiClientSubject: MultiClientSubject {
     private let addresses: [Address]
     private let controls: [Connection]
     private var connections: [Connection] = []
     private var identifiers: [String] = []
     private var waiting: [Bool] = []
     /// The number of polls, 1 ms apart, before giving up.
-    private static let patience = 20_000
+    private static let pollsMax = 20_000
 
     init(_ addresses: [Address]) throws(SubjectError) {
         self.addresses = addresses
-        var made: [Connection] = []
-        for address in addresses { made.append(try Connection(address)) }
-        controls = made
+        var opened: [Connection] = []
+        for address in addresses { opened.append(try Connection(address)) }
+        controls = opened
     }
 
-    func begin(_ sequence: CrowdSequence) throws(SubjectError) {
+    func begin(_ sequence: MultiClientSequence) throws(SubjectError) {
         connections = []
-        try settle("its clients to go") { () throws(SubjectError) in try blockedClients() == 0 }
+        try waitUntil("its clients disconnected") { () throws(SubjectError) in try blockedClients() == 0 }
         try synchronize()
         _ = try controls[0].run([Step("flushall"), Step("function flush")], in: 0)
         identifiers = []
         for index in 0..<sequence.connections {
             let connection = try Connection(addresses[index % addresses.count])
-            try connection.speak(version: sequence.isVersionThree ? 3 : 2)
+            try connection.useProtocol(version: sequence.isRESP3 ? 3 : 2)
             let identifier = try connection.run([Step("client id")], in: 0)[0]
             identifiers.append(String(decoding: identifier.dropFirst().dropLast(2), as: UTF8.self))
             connections.append(connection)
@@ -44,7 +44,7 @@ final class RemoteCrowd: CrowdSubject {
 
     func ask(_ step: Step) throws(SubjectError) -> [UInt8] { try controls[0].run([step], in: 0)[0] }
 
-    func run(_ step: CrowdStep) throws(SubjectError) -> [[[UInt8]]] {
+    func run(_ step: MultiClientStep) throws(SubjectError) -> [[[UInt8]]] {
         var words = step.words
         for (index, word) in words.enumerated() where word.first == UInt8(ascii: "%") {
             guard let number = Int(String(decoding: word.dropFirst(), as: UTF8.self)), identifiers.indices.contains(number) else {
@@ -55,9 +55,9 @@ final class RemoteCrowd: CrowdSubject {
         var replies = [[[UInt8]]](repeating: [], count: connections.count)
         waiting[step.connection] = true
         try connections[step.connection].post(Step(words))
-        try settle("'\(step.line)'") { () throws(SubjectError) in
+        try waitUntil("'\(step.line)'") { () throws(SubjectError) in
             try collect(&replies)
-            if step.endsSoon && waiting[step.connection] { return false }
+            if step.hasShortTimeout && waiting[step.connection] { return false }
             if addresses.count > 1 { try synchronize() }
             let blocked = try blockedClients()
             return try !collect(&replies) && blocked == waiting.count { $0 }
@@ -68,20 +68,20 @@ final class RemoteCrowd: CrowdSubject {
     /// Collects the replies that have arrived. Returns whether there were any.
     @discardableResult
     private func collect(_ replies: inout [[[UInt8]]]) throws(SubjectError) -> Bool {
-        var isAny = false
+        var hasReplies = false
         for (index, connection) in connections.enumerated() {
-            for reply in try connection.arrivals() {
-                isAny = true
+            for reply in try connection.receivedReplies() {
+                hasReplies = true
                 replies[index].append(reply)
-                if !CrowdRun.isMessage(reply) { waiting[index] = false }
+                if !MultiClientRun.isMessage(reply) { waiting[index] = false }
             }
         }
-        return isAny
+        return hasReplies
     }
 
     /// Sends a write through each node.
     private func synchronize() throws(SubjectError) {
-        for control in controls { _ = try control.run([Step("set kvdiff-crowd 1")], in: 15) }
+        for control in controls { _ = try control.run([Step("set kvdiff-sync 1")], in: 15) }
     }
 
     /// The number of blocked clients that the servers report.
@@ -91,47 +91,47 @@ final class RemoteCrowd: CrowdSubject {
             let text = String(decoding: try control.run([Step("info clients")], in: 15)[0], as: UTF8.self)
             guard let line = text.split(whereSeparator: \.isNewline).first(where: { $0.hasPrefix("blocked_clients:") }),
                 let count = Int(line.dropFirst("blocked_clients:".count))
-            else { throw SubjectError("\(control.name) does not tell how many clients wait") }
+            else { throw SubjectError("\(control.name) has no blocked_clients field in INFO") }
             sum += count
         }
         return sum
     }
 
-    private func settle(_ what: String, _ isOver: () throws(SubjectError) -> Bool) throws(SubjectError) {
-        for _ in 0..<RemoteCrowd.patience {
-            if try isOver() { return }
+    private func waitUntil(_ what: String, _ isDone: () throws(SubjectError) -> Bool) throws(SubjectError) {
+        for _ in 0..<RemoteMultiClientSubject.pollsMax {
+            if try isDone() { return }
             usleep(1000)
         }
-        throw SubjectError("\(controls[0].name) does not come to rest after \(what)")
+        throw SubjectError("\(controls[0].name) did not become idle after \(what)")
     }
 }
 
 /// Runs multi-connection sequences on Coracle and a redis-server, and prints the differences.
-func compareCrowds(_ request: Request) -> Int32 {
+func compareMultiClient(_ request: Request) -> Int32 {
     let servers = Servers()
     defer { servers.end() }
     do throws(SubjectError) {
         let peer: Address
         if let given = request.peer { peer = given } else { peer = try servers.startRedis() }
         let nodes = try servers.startCluster(max(request.mode.nodes, 1))
-        let run = CrowdRun(coracle: try RemoteCrowd(nodes), peer: try RemoteCrowd([peer]))
-        if request.isPlanted { run.plant = Plant.otherClient }
+        let run = MultiClientRun(coracle: try RemoteMultiClientSubject(nodes), peer: try RemoteMultiClientSubject([peer]))
+        if request.isSelfTest { run.injectedBug = InjectedBug.swappedClients }
         var failures = 0
         for number in request.first..<(request.first + request.sequences) {
-            let sequence = CrowdSequence(seed: request.options.seed, number: number, length: request.options.length)
+            let sequence = MultiClientSequence(seed: request.options.seed, number: number, length: request.options.length)
             guard let mismatch = try run.run(sequence) else { continue }
             failures += 1
             let (short, found) = try run.shrink(sequence, mismatch)
-            tell(CrowdRun.report("sequence \(number) of seed \(request.options.seed)", short, found))
-            tell("  again: \(request.again(number))\n")
+            tell(MultiClientRun.report("sequence \(number) of seed \(request.options.seed)", short, found))
+            tell("  to reproduce: \(request.reproduction(number))\n")
             if failures == 20 { break }
         }
         tell(
-            "\(request.sequences) sequences: \(failures) differ; \(run.compared) commands compared, \(run.waited) waited, \(run.served) times "
-                + "another client got something\n")
-        return (failures == 0) == !request.isPlanted ? 0 : 1
+            "\(request.sequences) sequences, \(failures) failed; \(run.compared) commands compared, \(run.waited) blocked, "
+                + "\(run.served) deliveries to other clients\n")
+        return (failures == 0) == !request.isSelfTest ? 0 : 1
     } catch {
-        complain("kvdiff: \(error.text)\n\(servers.lastWords)")
+        complain("kvdiff: \(error.text)\n\(servers.outputTail)")
         return 69
     }
 }

@@ -3,7 +3,7 @@ import Database
 
 /// The size limits of the compact encodings, set on both sides before a sequence. Some sequences cross them with a few elements,
 /// and others use the defaults.
-package struct SmallForms: Equatable, Sendable {
+package struct EncodingLimits: Equatable, Sendable {
     package var entries: Int
     package var valueBytes: Int
     package var integers: Int
@@ -11,20 +11,20 @@ package struct SmallForms: Equatable, Sendable {
     package var streamEntries: Int
     package var sparseBytes: Int
 
-    package static let usual = SmallForms(
+    package static let defaults = EncodingLimits(
         entries: 128, valueBytes: 64, integers: 512, listSize: -2, streamEntries: 100, sparseBytes: 3000)
-    package static let tiny = SmallForms(
+    package static let tiny = EncodingLimits(
         entries: 4, valueBytes: 16, integers: 4, listSize: 3, streamEntries: 1, sparseBytes: 100)
     /// Limits that a few commands exceed. List chunks can become small enough to be merged, which chunks of three elements never
     /// do.
-    package static let middling = SmallForms(
+    package static let medium = EncodingLimits(
         entries: 20, valueBytes: 32, integers: 30, listSize: 8, streamEntries: 10, sparseBytes: 400)
 
     /// Draws the limits for a sequence.
-    static func draw(_ random: inout RandomGenerator) -> SmallForms {
-        var forms = [usual, usual, tiny, middling][random.index(below: 4)]
-        if random.chance(1, in: 4) { forms.listSize = [-1, -3, -5, 0, 1, 30][random.index(below: 6)] }
-        return forms
+    static func draw(_ random: inout RandomGenerator) -> EncodingLimits {
+        var limits = [defaults, defaults, tiny, medium][random.index(below: 4)]
+        if random.chance(1, in: 4) { limits.listSize = [-1, -3, -5, 0, 1, 30][random.index(below: 6)] }
+        return limits
     }
 
     /// The parameters by name. `isPeer`: only those that Redis 7.0 knows.
@@ -40,7 +40,7 @@ package struct SmallForms: Equatable, Sendable {
     }
 
     /// The same limits in the state machine's format.
-    var limits: CollectionLimits {
+    var collectionLimits: CollectionLimits {
         var limits = CollectionLimits()
         (limits.hashEntries, limits.sortedSetEntries, limits.setEntries) = (entries, entries, entries)
         (limits.hashValueBytes, limits.sortedSetValueBytes, limits.setValueBytes) = (valueBytes, valueBytes, valueBytes)
@@ -50,5 +50,5 @@ package struct SmallForms: Equatable, Sendable {
     }
 
     /// A description for reports.
-    var text: String { "small forms of \(entries) elements, chunks of \(listSize)" }
+    var text: String { "listpack limit \(entries), list-max-listpack-size \(listSize)" }
 }

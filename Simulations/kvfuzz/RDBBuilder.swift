@@ -2,7 +2,7 @@ import Base
 import Database
 
 /// Builds valid and nearly valid values in every RDB encoding. It writes the bytes itself, without the code under test.
-struct RDBForms {
+struct RDBBuilder {
     /// Elements for a collection. There are few, so inputs stay short, and some are very similar.
     static func elements(_ random: inout RandomGenerator, _ count: Int, distinct: Bool) -> [[UInt8]] {
         var elements: [[UInt8]] = []
