@@ -17,8 +17,8 @@
 // - Faults/: `FaultInjector` draws faults. `FaultTriggers` and `ScriptedFaults` time them.
 // - Clients/: `ClientDriver` runs the clients. Workloads/: what each kind of client sends, and what it expects.
 // - Checkers/: the checks. `TurnObserver` calls them after each turn.
-// - Beginnings/: runs that start from another run's state, or from a snapshot of a real cluster.
-// - Explaining/: shrinking a failed run, drawing its timeline and exporting its history.
+// - StartingPoints/: runs that start from another run's state, or from a snapshot of a real cluster.
+// - Debugging/: shrinking a failed run, drawing its timeline and exporting its history.
 // - Scenarios/: short scripted histories with expected output (`ClusterScenario`).
 //
 // docs/internals/simulation.md lists the faults and checks.

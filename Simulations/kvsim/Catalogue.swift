@@ -17,7 +17,7 @@ struct Catalogue {
 
     /// Prints a row for each bug as soon as its result is known. Returns exit code 0 if all were found.
     func run(_ faults: [Fault]) -> Int32 {
-        if !request.isJSON { tell("| Bug | Seeds | Found by | What it does |\n|---|--:|---|---|\n") }
+        if !request.isJSON { tell("| Bug | Seeds | Found by | Effect |\n|---|--:|---|---|\n") }
         var missed = 0
         var finders: Set<UInt64> = []
         for fault in faults {
@@ -33,9 +33,9 @@ struct Catalogue {
             }
         }
         for seed in finders.sorted() where trial(nil, from: seed, count: 1).run().failure != nil {
-            return fail("seed \(seed) fails without a planted bug, too: it has found none", 1)
+            return fail("seed \(seed) also fails without a planted bug, so it does not count as finding one", 1)
         }
-        complain("kvsim: \(faults.count - missed) of \(faults.count) planted bugs are found\n")
+        complain("kvsim: \(faults.count - missed) of \(faults.count) planted bugs were found\n")
         return missed == 0 ? 0 : 1
     }
 

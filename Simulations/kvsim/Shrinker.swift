@@ -14,7 +14,7 @@ struct Shrinker {
     /// Prints the smallest failing run found and its timeline. Returns the seed's exit code.
     static func explain(_ request: Request) -> Int32 {
         let first = Trial(request: request).run()
-        guard let signature = first.signature else { return fail("seed \(request.first) keeps all promises", 0) }
+        guard let signature = first.signature else { return fail("seed \(request.first) passes all checks", 0) }
         tell(first.report.prefix(2).joined(separator: "\n") + "\n")
         var shrinker = Shrinker(request: request, signature: signature)
         shrinker.shrink()
@@ -22,7 +22,7 @@ struct Shrinker {
         let left = Omission.all.filter { $0.isIn(shrinker.options) }.map(\.name)
         tell("\nsmallest: kvsim \(request.first)\(shrinker.request.shape)\n")
         tell(
-            "it still has: \(left.isEmpty ? "one client" : left.joined(separator: ", ")); \(last.timeline.faults) faults strike in it\n\n"
+            "remaining features: \(left.isEmpty ? "one client" : left.joined(separator: ", ")); \(last.timeline.faults) faults injected\n\n"
         )
         tell((last.timeline.lines + [""] + last.report.prefix(2)).joined(separator: "\n") + "\n")
         return 1
@@ -35,11 +35,11 @@ struct Shrinker {
         for nodes in [1, 3] where nodes < options.nodeCount && request.cut == nil { attempt { $0.nodes = nodes } }
         omit(Omission.all.filter { $0.isIn(options) }.map(\.name)[...])
         shorten()
-        spareFaults()
+        dropLastFaults()
     }
 
     /// Drops the last faults by binary search. Dropping those after the cause does not change anything before it.
-    private mutating func spareFaults() {
+    private mutating func dropLastFaults() {
         var most = Trial(request: request, isTraced: true).run().timeline.faults
         var least = 0
         while least < most {

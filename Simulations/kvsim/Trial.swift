@@ -78,7 +78,7 @@ struct Trial {
     }
 
     /// The child process's main function.
-    func work() throws(BeginningError) -> Int32 {
+    func work() throws(StartingPointError) -> Int32 {
         dup2(STDOUT_FILENO, STDERR_FILENO)
         _ = request.fault?.plant()
         for number in 0..<request.count * variants {

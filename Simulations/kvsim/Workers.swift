@@ -27,19 +27,19 @@ struct WorkerStride {
 ///
 /// A seed that reaches a rare coverage mark is replayed up to that step and continued with other variants, because other rare
 /// states are likely to be nearby.
-func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> Int32 {
+func work(_ request: Request, _ stride: WorkerStride) throws(StartingPointError) -> Int32 {
     var seed = stride.next
-    var met = SituationCounts()
+    var reached = CoverageCounts()
     var seeds = 0
     while seed < stride.end {
         seeds += 1
         let found = try run(seed, request)
-        met.add(found.map(\.name))
-        if seeds > 20, request.variant == 0, request.fault == nil, let step = met.rarest(of: found, in: seeds) {
+        reached.add(found.map(\.name))
+        if seeds > 20, request.variant == 0, request.fault == nil, let step = reached.rarest(of: found, in: seeds) {
             for variant in 1...3 as ClosedRange<UInt64> {
                 var request = request
                 (request.variant, request.fork) = (variant, step)
-                met.add(try run(seed, request).map(\.name))
+                reached.add(try run(seed, request).map(\.name))
             }
         }
         seed += stride.step
@@ -47,7 +47,7 @@ func work(_ request: Request, _ stride: WorkerStride) throws(BeginningError) -> 
     return 0
 }
 
-private func run(_ seed: UInt64, _ request: Request) throws(BeginningError) -> [SituationCounts.Moment] {
+private func run(_ seed: UInt64, _ request: Request) throws(StartingPointError) -> [CoverageCounts.ReachedMark] {
     // Write unbuffered, because a failed assertion stops the process.
     tell("=\(seed) \(request.variant) \(request.fork)\n")
     let simulation = try request.simulation(seed: seed)
@@ -57,7 +57,7 @@ private func run(_ seed: UInt64, _ request: Request) throws(BeginningError) -> [
     tell("~\(report.statistics.forms.text)\n")
     tell("^" + found.joined(separator: " ") + "\n")
     if let violation = report.violation { tell("!\(violation.kind.rawValue)\n") }
-    return found.enumerated().map { ($1, $0 < simulation.moments.count ? simulation.moments[$0] : nil) }
+    return found.enumerated().map { ($1, $0 < simulation.markSteps.count ? simulation.markSteps[$0] : nil) }
 }
 
 /// A run and the check that it failed.
@@ -84,7 +84,7 @@ struct Workers {
         var seeds: UInt64 = 0
         var failures: [Failure] = []
         var forms = FormCounts()
-        var situations = SituationCounts()
+        var coverage = CoverageCounts()
         /// The number of forked runs, in addition to one run per seed.
         var forks = 0
 
@@ -131,7 +131,7 @@ struct Workers {
         } else if line.hasPrefix("~") {
             if let forms = StoredForms(text: line.dropFirst()) { outcome.forms.add(forms) }
         } else if line.hasPrefix("^") {
-            outcome.situations.add(line.dropFirst().split(separator: " ").map(String.init))
+            outcome.coverage.add(line.dropFirst().split(separator: " ").map(String.init))
         } else if line.hasPrefix("!") {
             runs[worker]?.kind = Violation.Kind(rawValue: String(line.dropFirst()))
             if let run = runs[worker] { outcome.failures.append(run) }
@@ -142,7 +142,7 @@ struct Workers {
 
     private mutating func ended(_ stride: WorkerStride, _ status: Int32, _ worker: Int) {
         guard status != 0, let run = runs[worker] else { return }
-        let message = "the process stopped (status \(status)): an invariant does not hold"
+        let message = "the process stopped (status \(status)): an assertion failed"
         if request.isJSON {
             let which = "\"seed\":\(run.seed),\"variant\":\(run.variant),\"fork\":\(run.fork)"
             tell("{\"ok\":false,\(which),\"violation\":\"invariant\",\"message\":\"\(message)\"}\n")

@@ -31,7 +31,7 @@ struct Request {
     var duration: Nanoseconds?
     var fault: Fault?
     /// Whether every run has stateful clients (blocking, bank, pub/sub or caching clients).
-    var crowd: Bool
+    var statefulClients: Bool
     /// Whether the runs have no faults and very little traffic.
     var isQuiet: Bool
     /// The directory of the snapshot that each run starts from, and its contents.
@@ -59,7 +59,7 @@ struct Request {
         if let duration { text += " --duration \(duration.rawValue / 1_000_000)" }
         if let fault { text += " --fault \(fault.name)" }
         if !without.isEmpty { text += " --without \(without.joined(separator: ","))" }
-        if crowd { text += " --crowd" }
+        if statefulClients { text += " --stateful-clients" }
         if isQuiet { text += " --quiet-cluster" }
         if let directory { text += " --from \(directory)" }
         return text
@@ -68,7 +68,8 @@ struct Request {
     /// The options of one seed's run.
     func options(seed: UInt64) -> RunOptions {
         var options = RunOptions(
-            seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted, crowd: crowd)
+            seed: seed, nodeCount: cut?.parts.count ?? nodes, duration: duration, planted: planted,
+            statefulClients: statefulClients)
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
@@ -78,17 +79,17 @@ struct Request {
     }
 
     /// The run of one seed.
-    func simulation(seed: UInt64) throws(BeginningError) -> Simulation {
+    func simulation(seed: UInt64) throws(StartingPointError) -> Simulation {
         let options = options(seed: seed)
         guard let cut else { return Simulation(options) }
         var random = RandomGenerator(seed: seed)
-        let beginning = try Beginning(cut.manifest, cut.parts, log: options.log, random: &random)
-        return Simulation(options, from: beginning)
+        let startingPoint = try StartingPoint(cut.manifest, cut.parts, log: options.log, random: &random)
+        return Simulation(options, from: startingPoint)
     }
 }
 
 /// Runs one seed in this process and prints its line.
-func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningError) -> RunReport {
+func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(StartingPointError) -> RunReport {
     let simulation = try request.simulation(seed: seed)
     if trace { simulation.tracer = { tell($0 + "\n") } }
     let report = simulation.run()
@@ -101,7 +102,7 @@ func runOne(_ seed: UInt64, _ request: Request, trace: Bool) throws(BeginningErr
     return report
 }
 
-func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
+func run(_ request: Request, trace: Bool) throws(StartingPointError) -> Int32 {
     // Report an unusable snapshot once here, instead of in every worker.
     if request.cut != nil { _ = try request.simulation(seed: request.first) }
     let outcome: Workers.Outcome
@@ -114,34 +115,34 @@ func run(_ request: Request, trace: Bool) throws(BeginningError) -> Int32 {
     } else {
         outcome = Workers(request).run()
     }
-    if let fault = request.fault { return judge(outcome, fault) }
+    if let fault = request.fault { return verify(outcome, fault) }
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
     // This many seeds with default options reach every encoding and coverage mark many times.
     let isLong = outcome.seeds >= 1000 && request.shape.isEmpty
-    if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.situations.summary(explains: isLong))\n") }
+    if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.coverage.summary(explains: isLong))\n") }
     if outcome.failures.isEmpty {
-        complain("kvsim: \(outcome.runs), all good\n")
+        complain("kvsim: \(outcome.runs), all passed\n")
         if !isLong { return 0 }
-        if outcome.forms.missing.isEmpty && (!Simulation.countsCoverage || outcome.situations.missing.isEmpty) { return 0 }
-        complain("kvsim: something was never met: the generators lack what leads there\n")
+        if outcome.forms.missing.isEmpty && (!Simulation.countsCoverage || outcome.coverage.missing.isEmpty) { return 0 }
+        complain("kvsim: an encoding or coverage mark was never reached; extend the generators to reach it\n")
         return 1
     }
     complain("kvsim: \(outcome.failures.count) of \(outcome.runs) failed: \(kinds(outcome.failures))\n")
     for failure in outcome.failures.sorted(by: { ($0.seed, $0.variant) < ($1.seed, $1.variant) }).prefix(20) {
         var again = request
         (again.variant, again.fork) = (failure.variant, failure.fork)
-        complain("  again: kvsim \(failure.seed)\(again.shape) --trace\n")
+        complain("  replay: kvsim \(failure.seed)\(again.shape) --trace\n")
     }
-    complain("  --shrink in the place of --trace finds a smaller run, and draws it\n")
+    complain("  use --shrink instead of --trace to find a smaller run and print its timeline\n")
     return 1
 }
 
 /// Reports whether a planted bug was found, by one of its expected checks or by an assertion in a node.
-func judge(_ outcome: Workers.Outcome, _ planted: Fault) -> Int32 {
+func verify(_ outcome: Workers.Outcome, _ planted: Fault) -> Int32 {
     let isExpected = { (failure: Failure) in planted.breaks(failure.kind) }
     let found = outcome.failures.filter(isExpected)
     let others = outcome.failures.filter { !isExpected($0) }
-    if !others.isEmpty { complain("kvsim: not what \(planted.name) breaks: \(kinds(others))\n") }
+    if !others.isEmpty { complain("kvsim: failures that \(planted.name) does not explain: \(kinds(others))\n") }
     guard let first = found.map(\.seed).min() else {
         complain("kvsim: \(planted.name) not found by \(outcome.seeds) seeds\n")
         return 1
@@ -162,19 +163,21 @@ func kinds(_ failures: [Failure]) -> String {
 func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) -> Int32 {
     var request = request
     if request.count > 1 || isCatalogue, request.first > 1 << 63 {
-        return fail("several seeds begin at 2^63 at most", usageExitCode)
+        return fail("with several seeds, the first must be at most 2^63", usageExitCode)
     }
-    if request.fork != 0 && request.variant == 0 { return fail("--fork needs a --variant to go on with", usageExitCode) }
+    if request.fork != 0 && request.variant == 0 { return fail("--fork requires --variant", usageExitCode) }
     if request.historyForm != .commands && request.historyPath == nil {
-        return fail("--history-form needs --history, which names the file", usageExitCode)
+        return fail("--history-form requires --history", usageExitCode)
     }
-    if request.isQuiet && (request.crowd || request.fault != nil || isCatalogue) {
-        return fail("--quiet-cluster has neither a crowd nor a planted bug", usageExitCode)
+    if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
+        return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
     }
     do {
         if let directory = request.directory {
             request.cut = try CutFiles(directory)
-            if request.nodes != nil { return fail("--nodes can't be chosen with --from: the cut has its nodes", usageExitCode) }
+            if request.nodes != nil {
+                return fail("--nodes can't be combined with --from: the snapshot determines the nodes", usageExitCode)
+            }
         }
         if let trial = Trial.fromEnvironment(request) { return try trial.work() }
         if let stride = WorkerStride.fromEnvironment() {
@@ -182,14 +185,15 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
             return try work(request, stride)
         }
         if request.fault?.plant() == false {
-            return fail("this build has no mutants; 'Tests/simulation/catalogue --build' makes one that has", usageExitCode)
+            return fail("this build has no mutants; 'Tests/simulation/catalogue --build' builds a kvsim with them", usageExitCode)
         }
         if trace || shrinks || request.historyPath != nil, request.count > 1 || isCatalogue {
-            return fail("--trace, --shrink and --history are for one seed", usageExitCode)
+            return fail("--trace, --shrink and --history work only with a single seed", usageExitCode)
         }
         if shrinks {
             if request.historyPath != nil || request.isJSON {
-                return fail("--shrink prints a command line: give --history or --json to that one", usageExitCode)
+                return fail(
+                    "--shrink can't be combined with --history or --json; add them to the command that it prints", usageExitCode)
             }
             return Shrinker.explain(request)
         }
@@ -212,68 +216,72 @@ func fail(_ text: String, _ code: Int32) -> Int32 {
 
 func main() -> Int32 {
     let seed = Argument<UInt64>("seed", help: "The first seed.")
-    let count = Option<UInt64>("count", default: 1, help: "How many seeds to run, from the first on.") {
+    let count = Option<UInt64>("count", default: 1, help: "Number of consecutive seeds to run.") {
         (1...1_000_000_000).contains($0) ? nil : "a number from 1 to 1000000000"
     }
     let variant = Option<UInt64>(
         "variant", default: 0,
-        help: "Another course of events for the same options; long runs try some for seeds that met what is rare.")
+        help: "Use different random events with the same options. Long searches try variants of seeds that reach rare code.")
     let fork = Option<UInt64>(
-        "fork", default: 0, help: "So many steps are those of the seed's usual course; then the variant begins, with a fault.")
-    let faults = Option<Int>("faults", help: "Faults that strike at most.") { $0 >= 0 ? nil : "a number from 0 on" }
-    let nodes = Option<Int>("nodes", help: "Nodes of the cluster, instead of the seed's choice.") {
+        "fork", default: 0, help: "Replay the seed for this many steps, then inject a fault and switch to --variant.")
+    let faults = Option<Int>("faults", help: "Maximum number of faults to inject.") { $0 >= 0 ? nil : "0 or more" }
+    let nodes = Option<Int>("nodes", help: "Cluster size. By default the seed chooses it.") {
         (1...9).contains($0) ? nil : "a number from 1 to 9"
     }
     let duration = Option<UInt64>(
-        "duration", placeholder: "ms", help: "How long things may fail, in simulated milliseconds, instead of the seed's choice."
+        "duration", placeholder: "ms",
+        help: "How long to inject faults, in simulated milliseconds. By default the seed chooses it."
     ) {
         $0 <= 1_000_000_000 ? nil : "a number up to 1000000000"
     }
     let fault = Option<Fault>(
         "fault",
         help:
-            "A bug to plant; docs/internals/simulation.md says where the names stand. Without --shrink the exit code is then 0 if it is found, and 1 if not."
+            "Plant a bug (see docs/internals/simulation.md). Without --shrink, exit with 0 if it is found and 1 if not."
     )
-    let crowd = Flag(
-        "crowd",
+    let statefulClients = Flag(
+        "stateful-clients",
         help:
-            "Always with clients that wait, move amounts, listen and keep what they read; else one seed in three has them."
+            "Use blocking, transactional, pub/sub or caching clients in every run. By default one run in three has them."
     )
-    let quiet = Flag("quiet-cluster", help: "Nothing fails, and one client sends a command about once a second.")
+    let crowd = Flag("crowd", help: "Older name of --stateful-clients.")
+    let quiet = Flag("quiet-cluster", help: "Inject no faults, and send about one command per second.")
     let from = Option<String>(
         "from", placeholder: "directory",
-        help: "Run on from the snapshot that 'kvctl snapshot take' left there, instead of beginning with empty disks.")
-    let jobs = Option("jobs", default: 1, help: "Worker processes.") { (1...256).contains($0) ? nil : "a number from 1 to 256" }
-    let trace = Flag("trace", help: "Print everything that happens, for one seed.")
+        help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
+    let jobs = Option("jobs", default: 1, help: "Number of worker processes.") {
+        (1...256).contains($0) ? nil : "a number from 1 to 256"
+    }
+    let trace = Flag("trace", help: "Print every event of a single seed.")
     let catalogue = Flag(
         "catalogue",
         help:
-            "Plant each bug in turn, or the one of --fault, and print after how many seeds it is found: the median of --count searches."
+            "Plant each bug (or only --fault) and print how many seeds it takes to find it, as the median of --count searches."
     )
     let within = Option<UInt64>(
-        "within", default: Catalogue.seedsMax, help: "Seeds after which a search of --catalogue gives up."
-    ) { $0 > 0 ? nil : "a number from 1 on" }
-    let shrink = Flag("shrink", help: "Find a smaller run that fails as this seed does, and show how it ends.")
+        "within", default: Catalogue.seedsMax, help: "Maximum number of seeds per --catalogue search."
+    ) { $0 > 0 ? nil : "1 or more" }
+    let shrink = Flag("shrink", help: "Find a smaller run that fails the same check, and print its timeline.")
     let without = Option<String>(
-        "without", placeholder: "names", help: "Kinds of clients and faults to leave out, with commas between them."
+        "without", placeholder: "names", help: "Comma-separated kinds of clients and faults to omit."
     ) { text in
-        let names = Omission.all.map(\.name)
-        return text.split(separator: ",").allSatisfy { names.contains(String($0)) }
-            ? nil : "some of " + names.joined(separator: ", ")
+        text.split(separator: ",").allSatisfy { Omission.named(String($0)) != nil }
+            ? nil : "a comma-separated list of " + Omission.all.map(\.name).joined(separator: ", ")
     }
     let history = Option<String>(
-        "history", placeholder: "file", help: "Write what the clients of one seed sent and saw, as JSON.")
+        "history", placeholder: "file", help: "Write the client history of a single seed as JSON.")
     let historyForm = Option(
         "history-form", default: HistoryForm.commands,
-        help: "What --history writes: all modelled commands, or those of one key as Elle's checker of lists reads them.")
+        help: "Format of --history: all modelled commands, or the ledger key in Elle's list-append format.")
     let json = Flag("json", help: "Print one JSON object for each seed.")
     let tool = ToolCommand<Int>(
-        "kvsim", abstract: "Runs whole clusters in a simulated world, each from one seed, and checks what they promise.",
+        "kvsim", abstract: "Simulates clusters deterministically from seeds, injects faults, and checks Coracle's guarantees.",
         discussion:
-            "Exit codes: 0 all promises were kept, 1 some were not, 64 wrong usage, 65 a snapshot that can't be used, 73 a history that can't be written. With --trace or --history an assertion stops kvsim itself.",
+            "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot, 73 can't write the history. With --trace or --history, a failed assertion stops kvsim itself.",
         version: Version.line(program: "kvsim"),
         declares: [
-            seed, count, variant, fork, nodes, duration, faults, fault, crowd, quiet, from, jobs, trace, catalogue, within,
+            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, from, jobs, trace,
+            catalogue, within,
             shrink,
             without, history, historyForm, json,
         ], action: 0)
@@ -289,9 +297,10 @@ func main() -> Int32 {
             first: values[seed], count: values[count], variant: values[variant], fork: values[fork],
             faultsMax: values[ifGiven: faults], nodes: values[ifGiven: nodes],
             duration: values[ifGiven: duration].map { Nanoseconds.milliseconds($0) }, fault: values[ifGiven: fault],
-            crowd: values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from], isJSON: values[json],
+            statefulClients: values[statefulClients] || values[crowd], isQuiet: values[quiet], directory: values[ifGiven: from],
+            isJSON: values[json],
             jobs: values[jobs],
-            without: values[ifGiven: without]?.split(separator: ",").map(String.init) ?? [],
+            without: values[ifGiven: without]?.split(separator: ",").compactMap { Omission.named(String($0))?.name } ?? [],
             historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within]
         )
         return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])

@@ -23,7 +23,7 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         #expect(checker.comparisons == 1)
     }
 
-    @Test func anotherStateAtTheSameIndexIsFound() {
+    @Test func differentDigestsAtOneIndexAreDetected() {
         var checker = StateDigests()
         let found = violation { () throws(Violation) in
             try checker.applied(NodeID(1), through: LogIndex(4), digest: 9)
@@ -33,9 +33,9 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
     }
 }
 
-@Suite struct DiskPromisesTests {
-    @Test func whatALaterEntryHasReplacedIsNotThereAnyMore() {
-        let disk = DiskPromises(of: NodeIdentity(clusterID: ClusterID(high: 1, low: 2), nodeID: NodeID(1), salt: 7))
+@Suite struct DurableContentsTests {
+    @Test func overwrittenEntriesAreNoLongerDurable() {
+        let disk = DurableContents(of: NodeIdentity(clusterID: ClusterID(high: 1, low: 2), nodeID: NodeID(1), salt: 7))
         for (index, term) in [(1, 1), (2, 1), (3, 1), (4, 2), (3, 3)] as [(UInt64, UInt64)] {
             disk.note(LogIndex(index), Term(term))
         }
@@ -54,7 +54,7 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         }
     }
 
-    @Test func aCounterHoldsWhatWasAcknowledgedAndSomeOfTheUnknown() {
+    @Test func counterIncludesAcknowledgedIncrementsAndMayIncludeUnknownOnes() {
         let outcomes: [Simulator.Operation.Outcome] = [.reply(.integer(1)), .unknown, .refused, .reply(.integer(2)), .unknown]
         for final in 2...4 { #expect(counter(outcomes, final: Int64(final)) == nil) }
         #expect(counter(outcomes, final: 1) == .exactlyOnce)
@@ -69,14 +69,14 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         }
     }
 
-    /// What a key holds in the end is what the last read says: a stale one in the middle breaks the order, a stale one at the end has lost something.
+    /// The last read gives a key's final value. A stale read in the middle violates the order; at the end it looks like a lost write.
     @Test func aStaleReadAtTheEndCountsAsALoss() {
         func kind(_ use: KeySpace.Use, _ command: (Int) -> KeyCommand, _ replies: [Reply], reads: [Reply]) -> Violation.Kind? {
             var builder = HistoryBuilder()
             for (number, reply) in replies.enumerated() { builder.run(1, command(number), reply) }
             for read in reads { builder.run(2, .get, read) }
             return violation { () throws(Violation) in
-                _ = try KeyJudge(name: bytes("key"), use: use).judge(builder.history.operations)
+                _ = try KeyChecker(name: bytes("key"), use: use).verify(builder.history.operations)
             }
         }
         func counter(_ reads: String...) -> Violation.Kind? {
@@ -98,7 +98,7 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         #expect(ledger([("a;", .reply(.integer(2))), ("b;", .unknown), ("c;", .reply(.integer(6)))], final: "a;b;c;") == nil)
     }
 
-    @Test func readsOfALedgerFitItsOrder() {
+    @Test func ledgerReadsMustMatchTheAppendOrder() {
         func kind(_ reads: [(KeyCommand, Reply)], final: String = "a;b;") -> Violation.Kind? {
             var builder = HistoryBuilder()
             builder.run(1, .append(bytes("a;")), .integer(2))
@@ -125,7 +125,7 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         #expect(ledger(one, final: "a;b") == .exactlyOnce)
         #expect(ledger(one + [("b;", .refused)], final: "a;b;") == .exactlyOnce)
         #expect(ledger(one + [("b;", .reply(.integer(6)))], final: "a;b;") == .exactlyOnce)
-        // What was sent after the reply to "a" can't stand before it.
+        // A token that was sent after the reply to "a" can't come before "a" in the ledger.
         #expect(ledger([("a;", .reply(.integer(4))), ("b;", .unknown)], final: "b;a;") == .exactlyOnce)
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import Simulator
 
 @Suite struct CommandGeneratorTests {
-    @Test func everyCommandOnDataIsDrawn() {
+    @Test func everyDataCommandIsGenerated() {
         let generator = CommandGenerator(random: RandomGenerator(seed: 1))
         let drawn = Set(generator.commands.map(\.fullName))
         let all = CommandTable.standard.commands.flatMap { $0.isContainer ? $0.subcommands : [$0] }
@@ -18,11 +18,11 @@ import Testing
                 drawn.contains(command.fullName) != CommandGenerator.leftOut.contains(command.fullName), "\(command.fullName)")
         }
         for name in CommandGenerator.forms.keys {
-            #expect(drawn.contains(name), "a form is for a command that there is: \(name)")
+            #expect(drawn.contains(name), "a form must name an existing command: \(name)")
         }
     }
 
-    @Test(.long) func everyCommandThatIsDrawnSucceedsNowAndThen() {
+    @Test(.long) func everyGeneratedCommandSometimesSucceeds() {
         let drawn = DrawnCommands(seed: 3)
         var answered: Set<String> = []
         var errors: [String: String] = [:]
@@ -39,14 +39,14 @@ import Testing
             }
         }
         for command in CommandGenerator(random: RandomGenerator(seed: 1)).commands where !answered.contains(command.fullName) {
-            // What is missing is most likely a form in `CommandGenerator+Forms`.
+            // If this fails, the command probably needs a form in `CommandGenerator+Forms`.
             Issue.record("\(command.fullName) is only answered with errors: \(errors[command.fullName] ?? "it is never drawn")")
         }
         #expect(failed < count * 2 / 5, "\(failed)")
         #expect(drawn.replay().digest() == drawn.machine.digest())
     }
 
-    @Test func twoGeneratorsOfOneSeedDrawTheSame() {
+    @Test func sameSeedGeneratesTheSameCommands() {
         var one = CommandGenerator(random: RandomGenerator(seed: 9))
         var other = CommandGenerator(random: RandomGenerator(seed: 9))
         for _ in 0..<500 { #expect(one.draw() == other.draw()) }

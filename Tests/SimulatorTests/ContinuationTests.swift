@@ -9,7 +9,7 @@ import Testing
 
 @testable import Simulator
 
-/// Clusters that are restored from a run's cuts, or run on from them.
+/// Clusters that are restored or resumed from a run's snapshots.
 @Suite struct ContinuationTests {
     static func options(
         _ seed: UInt64, nodes: Int? = nil, duration: Nanoseconds = .milliseconds(1_500), planted: PlantedFault? = nil
@@ -20,15 +20,15 @@ import Testing
         return options
     }
 
-    @Test(.long) func whatFollowsACutFitsWhatWasBefore() {
-        var (restored, ranOn) = (0, 0)
+    @Test(.long) func continuationsAreConsistentWithTheEarlierHistory() {
+        var (restored, resumed) = (0, 0)
         for seed in 1...5 as ClosedRange<UInt64> {
             let report = Simulation(ContinuationTests.options(seed)).run()
             #expect(report.violation == nil, "\(report.summary)")
             restored += report.statistics.restored
-            ranOn += report.statistics.ranOn
+            resumed += report.statistics.resumed
         }
-        #expect(restored > 0 && ranOn > 0)
+        #expect(restored > 0 && resumed > 0)
     }
 
     // MARK: from a cut
@@ -37,7 +37,7 @@ import Testing
     private func cut(_ seed: UInt64) throws -> (files: [String: [UInt8]], manifest: SnapshotManifest, parts: [SnapshotPartFile]) {
         var options = ContinuationTests.options(seed)
         options.continuesFromCuts = false
-        options.disksRot = false
+        options.corruptsDisks = false
         let simulation = Simulation(options)
         #expect(simulation.run().violation == nil)
         let id = try #require(simulation.checkers.snapshots.finalSnapshot.id)
@@ -54,14 +54,14 @@ import Testing
         return (files, try #require(manifest), parts)
     }
 
-    @Test(.long) func aRunGoesOnFromACutAndRepeatsItself() throws {
+    @Test(.long) func resumingFromACutIsDeterministic() throws {
         let (_, manifest, parts) = try cut(4)
         for seed in 1...4 as ClosedRange<UInt64> {
             let reports = try (0...1).map { _ in
                 let options = RunOptions(seed: seed, nodeCount: parts.count, duration: .milliseconds(800))
                 var random = RandomGenerator(seed: seed)
-                let beginning = try Beginning(manifest, parts, log: options.log, random: &random)
-                return Simulation(options, from: beginning).run()
+                let startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
+                return Simulation(options, from: startingPoint).run()
             }
             #expect(reports[0].violation == nil, "\(reports[0].summary)")
             #expect(reports[0].hash == reports[1].hash && reports[0].statistics.acknowledged > 0)
@@ -71,35 +71,35 @@ import Testing
     }
 
     @Test func aLostPartOfTheLogIsFound() throws {
-        // Every node's disk lacks the last thing that it had applied: what was committed is no longer there.
+        // Every disk lacks the last applied entry, so a committed entry is lost.
         let (_, manifest, parts) = try cut(4)
         let options = RunOptions(seed: 1, nodeCount: parts.count, duration: .milliseconds(300))
         var random = RandomGenerator(seed: 1)
-        var beginning = try Beginning(manifest, parts, log: options.log, random: &random)
-        beginning.committedTerms.append(beginning.entryTerm)
-        let violation = Simulation(options, from: beginning).run().violation
+        var startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
+        startingPoint.committedTerms.append(startingPoint.entryTerm)
+        let violation = Simulation(options, from: startingPoint).run().violation
         #expect(
             violation?.kind == .leaderCompleteness || violation?.kind == .committedEntryChanged,
             "\(String(describing: violation))")
-        beginning = try Beginning(manifest, parts, log: options.log, random: &random)
-        beginning.states[0].digest ^= 1
-        #expect(Simulation(options, from: beginning).run().violation?.kind == .stateDigest)
+        startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &random)
+        startingPoint.states[0].digest ^= 1
+        #expect(Simulation(options, from: startingPoint).run().violation?.kind == .stateDigest)
     }
 
-    @Test func notEveryCutCanBeRunOnFrom() throws {
+    @Test func unusableCutsAreRejected() throws {
         let (_, manifest, parts) = try cut(4)
         var random = RandomGenerator(seed: 1)
         let log = LogOptions()
-        #expect(throws: BeginningError.partsMissing([parts[0].state.run.node])) {
-            try Beginning(manifest, Array(parts.dropFirst()), log: log, random: &random)
+        #expect(throws: StartingPointError.partsMissing([parts[0].state.run.node])) {
+            try StartingPoint(manifest, Array(parts.dropFirst()), log: log, random: &random)
         }
         var other = manifest
         other.id = SnapshotID(manifest.id.rawValue + 1)
-        let error = #expect(throws: BeginningError.self) { try Beginning(other, parts, log: log, random: &random) }
+        let error = #expect(throws: StartingPointError.self) { try StartingPoint(other, parts, log: log, random: &random) }
         #expect(error.map { "\($0)" }?.contains("node 1: its part is of snapshot") == true)
     }
 
-    @Test(.long) func theProgramGoesOnFromADirectory() throws {
+    @Test(.long) func kvsimResumesFromASnapshotDirectory() throws {
         let (files, _, parts) = try cut(4)
         let directory = try ProcessTests.makeDirectory(files)
         defer { ProcessTests.remove(directory) }
@@ -132,38 +132,38 @@ import Testing
 
     private func text(_ string: String) -> [UInt8] { Array(string.utf8) }
 
-    @Test func aKeyIsJudgedFromItsBeginningToItsEnd() throws {
+    @Test func keyHistoryIsCheckedAgainstInitialAndFinalValues() throws {
         let set = operation(.set(text("b")), .ok, 1)
         let blind = operation(.set(text("c")), nil, 3, connection: 2)
-        func judge(_ use: KeySpace.Use, _ initial: KeyValue, _ operations: [Operation], final: KeyValue) -> Bool {
-            let judge = KeyJudge(name: text("k"), use: use, initial: initial)
-            return (try? judge.judge(operations, final: final)) == true
+        func verify(_ use: KeySpace.Use, _ initial: KeyValue, _ operations: [Operation], final: KeyValue) -> Bool {
+            let checker = KeyChecker(name: text("k"), use: use, initial: initial)
+            return (try? checker.verify(operations, final: final)) == true
         }
-        #expect(judge(.register, .absent, [set, blind], final: .string(text("b"))))
-        #expect(judge(.register, .absent, [set, blind], final: .string(text("c"))))
-        #expect(!judge(.register, .string(text("a")), [set, blind], final: .string(text("a"))), "an answered write is lost")
-        #expect(!judge(.register, .absent, [set], final: .string(text("c"))), "a write that was never sent")
-        #expect(judge(.register, .string(text("a")), [], final: .string(text("a"))))
-        #expect(!judge(.register, .string(text("a")), [], final: .absent))
-        // A value that was there from the beginning and might have come from an append.
+        #expect(verify(.register, .absent, [set, blind], final: .string(text("b"))))
+        #expect(verify(.register, .absent, [set, blind], final: .string(text("c"))))
+        #expect(!verify(.register, .string(text("a")), [set, blind], final: .string(text("a"))), "an answered write is lost")
+        #expect(!verify(.register, .absent, [set], final: .string(text("c"))), "a write that was never sent")
+        #expect(verify(.register, .string(text("a")), [], final: .string(text("a"))))
+        #expect(!verify(.register, .string(text("a")), [], final: .absent))
+        // An initial value that looks as if an append had produced it.
         let append = operation(.append(text("x")), nil, 1)
-        #expect(judge(.register, .string(text("x")), [append], final: .string(text("x"))))
-        #expect(judge(.register, .string(text("x")), [append], final: .string(text("xx"))))
-        // Counters, ledgers and queues go on from what they held.
+        #expect(verify(.register, .string(text("x")), [append], final: .string(text("x"))))
+        #expect(verify(.register, .string(text("x")), [append], final: .string(text("xx"))))
+        // Counters, ledgers and queues continue from their initial values.
         let increment = operation(.increment(10), .integer(15), 1)
-        #expect(judge(.counter, .string(text("5")), [increment], final: .string(text("15"))))
-        #expect(!judge(.counter, .string(text("5")), [increment], final: .string(text("5"))))
+        #expect(verify(.counter, .string(text("5")), [increment], final: .string(text("15"))))
+        #expect(!verify(.counter, .string(text("5")), [increment], final: .string(text("5"))))
         let token = operation(.append(text("c;")), .integer(6), 1)
-        #expect(judge(.ledger, .string(text("a;b;")), [token], final: .string(text("a;b;c;"))))
-        #expect(!judge(.ledger, .string(text("a;b;")), [token], final: .string(text("a;c;"))))
-        #expect(!judge(.ledger, .string(text("a;b;")), [], final: .string(text("a;b;z;"))))
+        #expect(verify(.ledger, .string(text("a;b;")), [token], final: .string(text("a;b;c;"))))
+        #expect(!verify(.ledger, .string(text("a;b;")), [token], final: .string(text("a;c;"))))
+        #expect(!verify(.ledger, .string(text("a;b;")), [], final: .string(text("a;b;z;"))))
         let pop = operation(.popLeft, .bulk(text("p")), 1)
-        #expect(judge(.queue, .list([text("p"), text("q")]), [pop], final: .list([text("q")])))
-        #expect(!judge(.queue, .list([text("p"), text("q")]), [pop], final: .list([text("p"), text("q")])))
-        #expect(!judge(.queue, .list([text("p"), text("q")]), [], final: .absent))
+        #expect(verify(.queue, .list([text("p"), text("q")]), [pop], final: .list([text("q")])))
+        #expect(!verify(.queue, .list([text("p"), text("q")]), [pop], final: .list([text("p"), text("q")])))
+        #expect(!verify(.queue, .list([text("p"), text("q")]), [], final: .absent))
     }
 
-    @Test func aHistoryIsCutAtTwoMoments() {
+    @Test func historyIsTruncatedBySendTimeAndReplyTime() {
         var history = History()
         let time = Instant(nanoseconds: 5)
         func invoke() -> Int { history.invoke(connection: 1, key: 0, command: .get, at: time) }
@@ -181,7 +181,7 @@ import Testing
         #expect(history.operations(on: 0, sentBefore: end, answeredBefore: end).map(\.outcome)[1] == .reply(.null))
     }
 
-    @Test func keysFitWhatTheyHold() {
+    @Test func keyUsesAdaptToInheritedValues() {
         var keys = KeySpace(registers: 1, collections: [.queue, .hash])
         let held: [String: KeyValue] = [
             "key:{1}": .string(text("17")), "key:{2}": .list([text("x")]), "key:{3}": .string(text("no ledger")),
@@ -193,7 +193,7 @@ import Testing
         }
         #expect(keys.uses == [.register, .counter, .list, .register, .queue, .hash])
         #expect(values[1] == .string(text("17")) && values[5] == .absent)
-        #expect(keys.name(5) == text("key:{5}'"), "a key whose content is not known is left alone")
+        #expect(keys.name(5) == text("key:{5}'"), "a key with an unknown value is not used")
     }
 
     @Test func committedEntriesOfAnEarlierRunAreKnown() throws {

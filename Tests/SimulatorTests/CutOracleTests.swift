@@ -4,7 +4,7 @@ import Testing
 
 @testable import Simulator
 
-/// The oracle of cuts: short histories that show what it looks at.
+/// Short histories that exercise each check of `CutOracle`.
 @Suite struct CutOracleTests {
 
     private let id = SnapshotID(7)
@@ -16,7 +16,7 @@ import Testing
         return oracle
     }
 
-    @Test func aReceiptInsideOfASendingOutsideIsFound() throws {
+    @Test func frameReceivedBeforeTheCutAndSentAfterItIsDetected() throws {
         var oracle = pair()
         try oracle.records(0, id)
         try oracle.sends(0, link: 0, side: 0, checksum: 1)
@@ -24,7 +24,7 @@ import Testing
         #expect(throws: Violation.self) { try oracle.records(1, id) }
     }
 
-    @Test func aReceiptInsideByWayOfAnotherNodeIsFound() throws {
+    @Test func inconsistencyThroughAThirdNodeIsDetected() throws {
         var oracle = pair()
         oracle.opens(1, to: 2, incarnation: 1, link: 1, side: 0)
         try oracle.records(0, id)
@@ -50,13 +50,13 @@ import Testing
         #expect(throws: Violation.self) { try oracle.delivers(1, link: 0, side: 0, checksum: 2) }
     }
 
-    @Test func nobodyRecordsTwice() throws {
+    @Test func recordingASnapshotTwiceIsDetected() throws {
         var oracle = pair()
         try oracle.records(0, id)
         #expect(throws: Violation.self) { try oracle.records(0, id) }
     }
 
-    /// What two participants that really took part make of a history, and the manifest of it: one frame is in flight.
+    /// The parts and the manifest that two real participants produce for a history with one frame in flight.
     private struct Cut {
         var oracle = CutOracle(machines: 2)
         var manifest: SnapshotManifest?
@@ -109,7 +109,7 @@ import Testing
                 try settle(x)
             }
             for y in 0...1 { try deliver(to: y) }
-            // Node 2 sends, node 1 begins before it arrives.
+            // Node 2 sends a frame, and node 1 starts the snapshot before it arrives.
             _ = nodes[1].frameSent(to: NodeID(1))
             try oracle.sends(1, link: 0, side: 1, checksum: 5)
             queues[0].append(nil)

@@ -4,7 +4,7 @@ import Testing
 @testable import Simulator
 
 @Suite struct EventQueueTests {
-    @Test func eventsComeByTimeAndThenByOrderOfScheduling() {
+    @Test func eventsAreOrderedByTimeThenInsertion() {
         var random = RandomGenerator(seed: 3)
         var queue = EventQueue<Int>()
         var expected: [(UInt64, Int)] = []
@@ -45,7 +45,7 @@ import Testing
 }
 
 @Suite struct RandomnessTests {
-    @Test func purposesHaveSequencesOfTheirOwn() {
+    @Test func eachPurposeHasItsOwnSequence() {
         let randomness = Randomness(seed: 1)
         var draws: Set<UInt64> = []
         for owner in 0..<4 {
@@ -57,7 +57,7 @@ import Testing
         #expect(draws.count == 12)
     }
 
-    @Test func exponentialSpansHaveTheirMean() {
+    @Test func exponentialDurationsHaveTheRequestedMean() {
         var random = RandomGenerator(seed: 9)
         var sum: UInt64 = 0
         for _ in 0..<20_000 { sum += random.exponential(mean: .microseconds(500)).rawValue }
@@ -67,7 +67,7 @@ import Testing
 }
 
 @Suite struct ReplyReaderTests {
-    @Test func repliesComeOutWhole() {
+    @Test func completeRepliesAreParsed() {
         let text = "+OK\r\n-ERR no\r\n:-42\r\n$3\r\na\r\nb\r\n$-1\r\n*2\r\n$1\r\nx\r\n*0\r\n_\r\n*-1\r\n%1\r\n+a\r\n:1\r\n"
             .replacing("$3\r\na\r\nb\r\n", with: "$4\r\na\r\nb\r\n")
         let expected: [Reply] = [

@@ -124,7 +124,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(!builder.isLinearizable)
     }
 
-    @Test func aLostPipelineIsLostFromSomePointOn() {
+    @Test func onlyAPrefixOfALostPipelineTakesEffect() {
         // The first of two lost commands was not executed, so the second was not either.
         var builder = HistoryBuilder()
         let first = builder.send(1, .append(bytes("a")))
@@ -159,7 +159,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         }
     }
 
-    @Test(.long) func itAgreesWithTryingAllOrders() {
+    @Test(.long) func verdictMatchesBruteForce() {
         var random = RandomGenerator(seed: 7)
         var linearizable = 0
         for _ in 0..<20000 {
@@ -168,7 +168,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
             #expect((LinearizabilityChecker.check(operations) == .linearizable) == expected, "\(operations)")
             if expected { linearizable += 1 }
         }
-        // The sample is of use only when it has enough of both kinds.
+        // The sample is useful only if it has enough of both verdicts.
         #expect(linearizable > 3000 && linearizable < 18_000)
     }
 
@@ -179,7 +179,7 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         var value = KeyValue.absent
         var sent = 0
         func command() -> KeyCommand {
-            // Values that come once, and values that come again.
+            // Use both unique and repeated values.
             let value = bytes(random.chance(1, in: 2) ? "v\(sent)" : random.choice(of: ["1", "b"]))
             return random.choice(of: [
                 .get, .get, .set(value), .set(value), .delete, .increment(1), .append(value), .append(value), .getSet(value),

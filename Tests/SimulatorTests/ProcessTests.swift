@@ -6,9 +6,9 @@ import Testing
 
 @testable import Simulator
 
-/// `kvsim` as a program: the same seed does the same in another process, where hashes of the standard library and addresses differ.
+/// Runs the `kvsim` binary. A seed must give the same run in another process, where hash seeds and addresses differ.
 @Suite struct ProcessTests {
-    /// The build's products lie beside the test bundle.
+    /// The binary is in the same directory as the test bundle.
     private static let program: String? = {
         let places = [CommandLine.arguments[0], Bundle.main.executablePath ?? ""] + CommandLine.arguments
         for place in places {
@@ -40,12 +40,12 @@ import Testing
         process.standardError = errors
         try process.run()
         let data = output.fileHandleForReading.readDataToEndOfFile()
-        let complaints = errors.fileHandleForReading.readDataToEndOfFile()
+        let errorOutput = errors.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: data, as: UTF8.self), String(decoding: complaints, as: UTF8.self))
+        return (process.terminationStatus, String(decoding: data, as: UTF8.self), String(decoding: errorOutput, as: UTF8.self))
     }
 
-    @Test(.long) func theSameSeedDoesTheSameInAnotherProcess() throws {
+    @Test(.long) func sameSeedGivesTheSameHashInAnotherProcess() throws {
         let here = (41...43 as ClosedRange<UInt64>).map {
             Simulation(RunOptions(seed: $0, duration: .milliseconds(800))).run().summary
         }
@@ -60,13 +60,13 @@ import Testing
         #expect(code == 1 && output.contains("last events of node 3:") && output.contains("is leader in term"))
         let line = try #require(output.split(separator: "\n").first { $0.hasPrefix("smallest: kvsim ") })
         #expect(line.contains("--nodes 3") && line.contains("--without"))
-        #expect(output.contains("; 0 faults strike"), "this bug needs none")
+        #expect(output.contains("; 0 faults injected"), "this bug needs none")
         let again = try Self.run(line.split(separator: " ").dropFirst(2).map(String.init))
         #expect(again.output.contains("electionSafety") && output.hasSuffix(again.output))
         #expect(try Self.run(["1", "--without", "nothing"]).code == 64)
     }
 
-    @Test func theHistoryHasABeginningAndAnEndOfEachCommand() throws {
+    @Test func historyHasAnInvocationAndACompletionForEachCommand() throws {
         let directory = try Self.makeDirectory([:])
         defer { Self.remove(directory) }
         let (_, output, _) = try Self.run(["3", "--duration", "600", "--history", directory + "/history"])
@@ -99,7 +99,7 @@ import Testing
     @Test func aPlantedBugDecidesTheExitCode() throws {
         let found = try Self.run(["1", "--count", "3", "--duration", "1500", "--fault", "otherState"])
         #expect(found.code == 0 && found.output.contains("stateDigest"))
-        // A bug that nothing in a run of one node alone can show.
+        // A single-node run can't reveal this bug.
         let hidden = try Self.run(["1", "--count", "2", "--duration", "300", "--nodes", "1", "--fault", "secondLeader"])
         #expect(hidden.code == 1)
         #expect(try Self.run(["--fault", "nothing"]).code == 64)
@@ -107,5 +107,13 @@ import Testing
         {
             #expect(try Self.run(wrong.split(separator: " ").map(String.init)).code == 64, "\(wrong)")
         }
+    }
+
+    @Test func olderOptionNamesGiveTheSameRun() throws {
+        let common: [String] = ["1", "--nodes", "1", "--duration", "200", "--json"]
+        let older = try ProcessTests.run(common + ["--crowd", "--without", "waiters,bankers,keepers,huntLeaders"])
+        let newer = try ProcessTests.run(common + ["--stateful-clients", "--without", "blocking,bank,caching,failEachLeader"])
+        #expect(older.code == 0 && older.output.contains("\"hash\""), "\(older)")
+        #expect(older.output == newer.output)
     }
 }

@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    @Test func whatWasPushedIsThereOrCameOutOnce() {
+    @Test func pushedElementRemainsOrIsPoppedOnce() {
         let found = kind(final: ["c"]) { builder in
             builder.run(1, .pushRight(bytes("a")), .integer(1))
             builder.run(1, .pushLeft(bytes("b")), .integer(2))
@@ -43,7 +43,7 @@ import Testing
                 build(&builder)
             }
         }
-        // Lost; twice in the end; popped and still there; popped twice; never pushed.
+        // Lost; duplicated; popped but still in the queue; popped twice; never pushed.
         #expect(afterPush { _ in } == .exactlyOnce)
         #expect(afterPush(final: ["a", "a"]) { _ in } == .exactlyOnce)
         #expect(afterPush(final: ["a"]) { $0.run(2, .popLeft, .text("a")) } == .exactlyOnce)
@@ -53,7 +53,7 @@ import Testing
                 $0.run(2, .popRight, .text("a"))
             } == .exactlyOnce)
         #expect(afterPush(final: ["a", "x"]) { _ in } == .exactlyOnce)
-        // Refused and there all the same; popped before it was pushed; an answer that makes no sense.
+        // Refused but in the queue; popped before it was pushed; a malformed reply.
         #expect(afterPush(final: ["a", "b"]) { $0.answer($0.send(1, .pushRight(bytes("b"))), .refused) } == .exactlyOnce)
         #expect(
             afterPush(final: ["a"]) {
@@ -65,7 +65,7 @@ import Testing
 }
 
 @Suite struct CollectionModelTests {
-    /// Runs commands on an empty key; the replies.
+    /// Runs commands on an empty key and returns the replies.
     private func replies(_ commands: [KeyCommand]) -> [Reply] {
         var value = KeyValue.absent
         return commands.map { command in

@@ -62,7 +62,7 @@ import Testing
         }
     }
 
-    @Test func whatIsLeftInTheCacheGoesWithThePowerUnlessItIsWrittenAgain() throws {
+    @Test func cachedWriteIsLostAtPowerLossUnlessRewritten() throws {
         let disk = disk(blocks: 3)
         _ = try disk.submit(write(1, block: 0, count: 2, fill: 1), at: start)
         disk.leaveWriteInCache()
@@ -74,7 +74,7 @@ import Testing
         #expect(try fills(disk) == [0, 2, 2])
     }
 
-    @Test func theWriteInFlightIsLostWholeOrTorn() throws {
+    @Test func writeInFlightIsLostOrCompleteOrTorn() throws {
         var outcomes: Set<[UInt8]> = []
         for seed in 0..<200 {
             let disk = disk(seed: UInt64(seed), blocks: 3)
@@ -85,7 +85,7 @@ import Testing
         #expect(outcomes.count == 8)
     }
 
-    @Test func aFileIsThereOnceItsCreationCompleted() throws {
+    @Test func fileExistsOnceItsCreationCompletes() throws {
         let disk = disk()
         let fresh = FileName("fresh")
         _ = try disk.submit(DiskOperation(number: 1, action: .create(name: fresh, byteCount: 8192)), at: start)
@@ -129,7 +129,7 @@ import Testing
         #expect(kind(DiskOperation(number: 1, action: .read(name: missing, offset: 0, count: 4096))) == .diskContract)
     }
 
-    @Test func aBlockThatIsTouchedWhileItIsWrittenIsFound() {
+    @Test func modifyingABlockDuringItsWriteIsDetected() {
         let operation = write(1, block: 0, fill: 1)
         let found = violation { () throws(Violation) in
             let disk = disk()
@@ -140,17 +140,17 @@ import Testing
         #expect(found == .diskContract)
     }
 
-    @Test func rotSparesTheNewestWrites() throws {
+    @Test func bitRotSparesTheNewestWrites() throws {
         let disk = disk()
         for number in 1...4 {
             _ = try disk.submit(write(UInt64(number), block: number, fill: 0), at: start)
             _ = try disk.complete(number: UInt64(number))
         }
-        #expect(disk.rot(sparing: 4) == nil)
-        #expect(disk.rot(sparing: 3) != nil)
+        #expect(disk.flipBit(sparing: 4) == nil)
+        #expect(disk.flipBit(sparing: 3) != nil)
         let buffer = ByteBuffer()
         try disk.read(name, offset: 0, count: 8 * 4096, into: buffer)
-        let spoiled = buffer.view.array.indices.filter { buffer.view[$0] != 0 }
-        #expect(spoiled.count == 1 && spoiled.allSatisfy { $0 / 4096 == 1 })
+        let corrupted = buffer.view.array.indices.filter { buffer.view[$0] != 0 }
+        #expect(corrupted.count == 1 && corrupted.allSatisfy { $0 / 4096 == 1 })
     }
 }

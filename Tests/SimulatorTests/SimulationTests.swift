@@ -13,16 +13,16 @@ import Testing
         RunOptions(seed: seed, duration: .milliseconds(1_500), planted: planted)
     }
 
-    // Seeds whose histories the linearizability checker decides within its steps: of 3 in 100 it leaves a key undecided (6 is one).
+    // The linearizability checker decides these seeds within its step limit. About 3 in 100, such as 6, leave a key undecided.
     @Test(.long, arguments: [1, 2, 3, 4, 5, 7] as [UInt64])
-    func aSeedKeepsAllPromises(seed: UInt64) {
+    func seedPassesAllChecks(seed: UInt64) {
         let report = SimulationTests.run(SimulationTests.options(seed))
         #expect(report.violation == nil, "\(report.summary)")
         #expect(report.statistics.acknowledged > 0 && report.statistics.elections > 0)
         #expect(report.statistics.undecided == 0)
     }
 
-    @Test func theSameSeedDoesTheSameTwice() {
+    @Test func sameSeedGivesTheSameTrace() {
         for seed in [21, 22] as [UInt64] {
             var lines: [[String]] = [[], []]
             let reports = (0...1).map { turn in
@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    @Test func aForkIsTheSeedsOwnRunUpToItsStep() throws {
+    @Test func forkMatchesTheSeedUpToItsStep() throws {
         let traces = (0...2 as ClosedRange<UInt64>).map { variant in
             var options = RunOptions(seed: 3, duration: .milliseconds(600))
             (options.variant, options.fork) = (variant, variant == 0 ? 0 : 1_000)
@@ -46,17 +46,17 @@ import Testing
             #expect(simulation.run().violation == nil)
             return lines
         }
-        let fork = try #require(traces[1].firstIndex { $0.hasSuffix("leaves the usual course of its seed") })
+        let fork = try #require(traces[1].firstIndex { $0.hasSuffix("forks from its seed") })
         #expect(fork > 10 && traces.allSatisfy { $0.prefix(fork) == traces[0].prefix(fork) })
-        #expect(Set(traces.map { $0.filter { !$0.hasSuffix("course of its seed") } }).count == 3)
+        #expect(Set(traces.map { $0.filter { !$0.hasSuffix("forks from its seed") } }).count == 3)
     }
 
-    @Test(.long) func differentSeedsDoDifferentThings() {
+    @Test(.long) func differentSeedsGiveDifferentHashes() {
         let hashes = Set((1...4).map { SimulationTests.run(SimulationTests.options(UInt64($0))).hash.value })
         #expect(hashes.count == 4)
     }
 
-    /// Forged disks stop a node by its own checks, and the tests with it: `kvsim --fault forgetWrites` runs those.
+    /// `forgetWrites` fails an assertion in a node, which would stop the test process. Run it with `kvsim --fault`.
     private static let worldFaults: [PlantedFault] = [
         .secondLeader, .otherState, .dropConnection, .swapReplies, .staleRead, .executeTwice, .loseReply, .deafNode,
         .expireEarly, .strayWrite, .hideScanned,
@@ -72,8 +72,8 @@ import Testing
         Issue.record("\(fault.rawValue) was not found")
     }
 
-    /// Runs seeds of a world in which mostly one thing fails until a bug in consensus breaks a promise. The same seed without the bug
-    /// breaks none.
+    /// Runs seeds with mostly one kind of fault until the planted bug fails a check. Without the bug, the same seed
+    /// must pass.
     func expectFound(_ fault: PlantedFault, seeds: ClosedRange<UInt64>, _ shape: (inout RunOptions) -> Void) {
         func run(_ seed: UInt64, _ planted: PlantedFault?) -> RunReport {
             var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(4_000), planted: planted)
@@ -111,7 +111,7 @@ import Testing
             options.faultWeights = fault == .keepUnknown ? [(.isolateNode, 1)] : [(.crashNode, 1)]
             options.faultInterval = .milliseconds(200)
             options.faultDuration = .milliseconds(fault == .keepUnknown ? 800 : 100)
-            options.disksRot = true
+            options.corruptsDisks = true
         }
     }
 

@@ -3,14 +3,14 @@ import Testing
 @testable import Simulator
 
 @Suite struct TimelineTests {
-    /// The rows of the picture, without its head.
+    /// The rows of the diagram, without its header.
     private func picture(_ trace: [String]) -> [String] {
         var timeline = Timeline()
         for line in trace { timeline.add(line) }
-        return Array(timeline.lines.drop { !$0.contains("# leads") }.dropFirst().prefix { !$0.isEmpty })
+        return Array(timeline.lines.drop { !$0.contains("# leader") }.dropFirst().prefix { !$0.isEmpty })
     }
 
-    @Test func whatOneNodeDoesToAnotherIsAnArrow() {
+    @Test func votesAndStateFilesAreDrawnAsArrows() {
         let trace = [
             "1.0 s node 1 starts", "1.0 s node 2 starts", "1.0 s node 3 starts", "1.1 s node 3 is candidate in term 1",
             "1.2 s node 1 votes for node 3 in term 1", "1.3 s node 3 is leader in term 1",
@@ -25,7 +25,7 @@ import Testing
             ])
     }
 
-    @Test func theClusterThatFailedIsTheOneThatIsDrawn() {
+    @Test func timelineShowsTheClusterThatFailed() {
         let trace = ["1.0 s node 1 starts", "    1.5 s node 1 crashes"]
         #expect(picture(trace) == ["       1.5  X   node 1 crashes"])
         #expect(picture(trace + ["1.1 s " + ContinuationRunner.endOfContinuation]) == ["       1.0  o   node 1 starts"])

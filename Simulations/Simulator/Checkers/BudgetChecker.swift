@@ -5,7 +5,7 @@ import Node
 import Storage
 
 /// The state of the budget checks for one incarnation of a node.
-struct Spending {
+struct BudgetState {
     var logBytesAtStart = 0
     var stateFiles: UInt64 = 0
     var installs: UInt64 = 0
@@ -29,28 +29,28 @@ final class BudgetChecker: Component {
     }
 
     /// Runs the budget checks after each turn.
-    func judgeBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
-        if raft.role == .leader { try judgeProbes(machine, raft) } else { machine.inside.spending.probes.clear() }
-        if options.changesMembers { try judgePromotion(machine, raft) }
+    func checkBudgets(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        if raft.role == .leader { try checkProbes(machine, raft) } else { machine.whiteBox.budgets.probes.clear() }
+        if options.changesMembers { try checkPromotion(machine, raft) }
         let leaderless = leaderlessTime(machine, node, raft)
-        if options.listenerCount > 0 { try judgeSubscribers(machine, node, leaderless: leaderless) }
-        if options.keeperCount > 0 {
-            try judgeCaches(machine, node, leaderless: leaderless)
-            try judgeCachesAtInstall(machine, node)
+        if options.subscriberCount > 0 { try checkSubscribers(machine, node, leaderless: leaderless) }
+        if options.cachingClientCount > 0 {
+            try checkCaches(machine, node, leaderless: leaderless)
+            try checkCachesAtInstall(machine, node)
         }
-        if node.stateFilesWritten != machine.inside.spending.stateFiles { try judgeStateFiles(machine, node) }
+        if node.stateFilesWritten != machine.whiteBox.budgets.stateFiles { try checkStateFiles(machine, node) }
     }
 
     /// Each rejected append must take the leader back by at least a whole term of its log (Raft paper, end of section 5.3).
-    private func judgeProbes(_ machine: Machine, _ raft: Raft) throws(Violation) {
-        let before = machine.inside.spending.probes
-        machine.inside.spending.probes = raft.peers.filter { $0.state == .probe }.map { peer in
+    private func checkProbes(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let before = machine.whiteBox.budgets.probes
+        machine.whiteBox.budgets.probes = raft.peers.filter { $0.state == .probe }.map { peer in
             guard let old = before.first(where: { $0.peer == peer.peer }), peer.nextIndex <= old.nextIndex else {
                 return (peer.peer, peer.nextIndex, 0)
             }
             return (peer.peer, peer.nextIndex, old.steps + (peer.nextIndex < old.nextIndex ? 1 : 0))
         }
-        guard let probe = machine.inside.spending.probes.first(where: { $0.steps > raft.log.runs.count + 2 }) else { return }
+        guard let probe = machine.whiteBox.budgets.probes.first(where: { $0.steps > raft.log.runs.count + 2 }) else { return }
         throw Violation(
             .throughput,
             "node \(machine.id) has stepped back \(probe.steps) times for node \(probe.peer), in a log of \(raft.log.runs.count) terms"
@@ -58,63 +58,65 @@ final class BudgetChecker: Component {
     }
 
     /// A learner must be promoted only when it lags by less than an election timeout (Raft thesis, section 4.2.1).
-    private func judgePromotion(_ machine: Machine, _ raft: Raft) throws(Violation) {
-        let before = machine.inside.spending.voters
-        machine.inside.spending.voters = raft.configuration.voters
+    private func checkPromotion(_ machine: Machine, _ raft: Raft) throws(Violation) {
+        let before = machine.whiteBox.budgets.voters
+        machine.whiteBox.budgets.voters = raft.configuration.voters
         guard raft.role == .leader, machine.seen.ledTerm == raft.term, raft.configuration.voters != before else { return }
         let now = machine.clock.now(at: time).instant
-        guard let known = machine.inside.commits.last(where: { now - $0.at > options.raft.electionTimeoutMax }) else { return }
+        guard let known = machine.whiteBox.commits.last(where: { now - $0.at > options.raft.electionTimeoutMax }) else { return }
         for peer in raft.peers where raft.configuration.voters.contains(peer.peer) && !before.contains(peer.peer) {
             if peer.matchIndex >= known.index { continue }
             throw Violation(
                 .throughput,
-                "node \(peer.peer) gets a vote with a log through \(peer.matchIndex); \(known.index) was committed a timeout ago")
+                "node \(peer.peer) was promoted at index \(peer.matchIndex), but \(known.index) was committed an election timeout ago"
+            )
         }
     }
 
     /// How long a node has known no leader, by its own clock.
     private func leaderlessTime(_ machine: Machine, _ node: Node, _ raft: Raft) -> Nanoseconds {
         guard raft.leader == nil, node.maySpeak else {
-            machine.inside.spending.leaderlessSince = nil
+            machine.whiteBox.budgets.leaderlessSince = nil
             return Nanoseconds(0)
         }
         let now = machine.clock.now(at: time).instant
-        let since = machine.inside.spending.leaderlessSince ?? now
-        machine.inside.spending.leaderlessSince = since
+        let since = machine.whiteBox.budgets.leaderlessSince ?? now
+        machine.whiteBox.budgets.leaderlessSince = since
         return now - since
     }
 
     /// Without a leader a node gets no messages, so after a while it disconnects its subscribers.
-    private func judgeSubscribers(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
+    private func checkSubscribers(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
         // The node may have noticed it a turn later.
         let allowed = node.options.noLeaderGrace.rawValue + options.raft.electionTimeoutMax.rawValue
         if leaderless.rawValue <= allowed || !node.hasSubscribers { return }
-        throw Violation(.channel, "node \(machine.id) has long had no leader, and still has subscribers")
+        throw Violation(.channel, "node \(machine.id) has had no leader for too long and still has subscribers")
     }
 
     /// A node without a leader does not learn of changed keys, so after a while it must invalidate its clients' caches.
-    private func judgeCaches(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
+    private func checkCaches(_ machine: Machine, _ node: Node, leaderless: Nanoseconds) throws(Violation) {
         let allowed = options.cachesWithoutLeader.rawValue + options.raft.electionTimeoutMax.rawValue
         if leaderless.rawValue <= allowed || node.trackedKeyCount == 0 { return }
-        throw Violation(.caching, "node \(machine.id) has long had no leader, and lets clients keep \(node.trackedKeyCount) keys")
+        throw Violation(
+            .caching, "node \(machine.id) has had no leader for too long and still tracks \(node.trackedKeyCount) keys")
     }
 
     /// A node that installs a state file has not seen the changes in it, so it must invalidate its clients' caches.
-    private func judgeCachesAtInstall(_ machine: Machine, _ node: Node) throws(Violation) {
-        if node.stateFilesInstalled == machine.inside.spending.installs { return }
-        machine.inside.spending.installs = node.stateFilesInstalled
+    private func checkCachesAtInstall(_ machine: Machine, _ node: Node) throws(Violation) {
+        if node.stateFilesInstalled == machine.whiteBox.budgets.installs { return }
+        machine.whiteBox.budgets.installs = node.stateFilesInstalled
         if node.trackedKeyCount == 0 { return }
-        throw Violation(.caching, "node \(machine.id) has installed a state, and lets clients keep \(node.trackedKeyCount) keys")
+        throw Violation(.caching, "node \(machine.id) installed a state file and still tracks \(node.trackedKeyCount) keys")
     }
 
     /// A node may write a state file only after enough log, on request, or to recover from a fault.
-    private func judgeStateFiles(_ machine: Machine, _ node: Node) throws(Violation) {
-        machine.inside.spending.stateFiles = node.stateFilesWritten
+    private func checkStateFiles(_ machine: Machine, _ node: Node) throws(Violation) {
+        machine.whiteBox.budgets.stateFiles = node.stateFilesWritten
         let isTroubled =
-            options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.disksRot
+            options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.corruptsDisks
             || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
-        guard !isTroubled, let written = machine.disk.promises?.writtenBytes else { return }
-        let bytes = written - machine.inside.spending.logBytesAtStart
+        guard !isTroubled, let written = machine.disk.durable?.writtenBytes else { return }
+        let bytes = written - machine.whiteBox.budgets.logBytesAtStart
         // Allow one for the log that the incarnation started with, and one for log that is still being written.
         if node.stateFilesWritten <= bytes / options.stateFiles.logBytesMin + generated.savesAsked + 2 { return }
         throw Violation(
@@ -123,15 +125,15 @@ final class BudgetChecker: Component {
 
     // MARK: latency
 
-    /// Whether `RunOptions.promptness` applies to a machine from `since` on. It does not during startup or while the disk is
+    /// Whether `RunOptions.latencyBound` applies to a machine from `since` on. It does not during startup or while the disk is
     /// slow.
     private func isTimed(_ machine: Machine, since: Instant) -> Bool {
         since > machine.slowUntil + .milliseconds(200) && commitTimes.first.map { since > $0 + .milliseconds(1_000) } ?? false
     }
 
     /// Checks the latency of a client's batch once all its replies have arrived.
-    func judgeWaiting(of client: Client) throws(Violation) {
-        guard let bound = options.promptness, let machine = client.link?.machines[1],
+    func checkReplyLatency(of client: Client) throws(Violation) {
+        guard let bound = options.latencyBound, let machine = client.link?.machines[1],
             isTimed(machines[machine], since: client.sentAt)
         else { return }
         if case .consumer = client.role { return }
@@ -142,27 +144,27 @@ final class BudgetChecker: Component {
     }
 
     /// Checks that blocked clients and subscribers get their output soon after the entry that causes it was committed.
-    func judgeNews(at machine: Machine, _ node: Node) throws(Violation) {
-        guard let bound = options.promptness, node.machine.appliedIndex > machine.seen.appliedIndex,
+    func checkPushLatency(at machine: Machine, _ node: Node) throws(Violation) {
+        guard let bound = options.latencyBound, node.machine.appliedIndex > machine.seen.appliedIndex,
             machine.effects.clientOutput.contains(where: { machine.connections[Int($0.rawValue) - 1].use != .any }),
             let committedAt = commitTimes.time(of: node.machine.appliedIndex), isTimed(machine, since: committedAt),
             time - committedAt > bound
         else { return }
         throw Violation(
             .latency,
-            "node \(machine.id) tells its clients of an entry that was committed at \(seconds(committedAt))")
+            "node \(machine.id) was late to notify its clients of an entry committed at \(seconds(committedAt))")
     }
 
     // MARK: leaks
 
     /// Whether every node has released all memory and files that it no longer needs.
-    var nothingIsLeft: Bool {
+    var hasNoLeaks: Bool {
         for machine in machines {
             guard let node = machine.node else { continue }
             let known = node.fileNames + [NodeIdentity.fileName]
             let strays = machine.disk.files.keys.filter { !known.contains($0) }.map(\.text).sorted()
-            guard let leftover = node.leftover ?? strays.first.map({ "a file that it does not know of, \($0)" }) else { continue }
-            world.unsettled = "node \(machine.id) is left with \(leftover)"
+            guard let leftover = node.leftover ?? strays.first.map({ "an unknown file, \($0)" }) else { continue }
+            world.unsettledReason = "node \(machine.id) still holds \(leftover)"
             return false
         }
         return true
@@ -170,6 +172,6 @@ final class BudgetChecker: Component {
 
     /// Called when a node's commit index has advanced.
     func noteCommit() {
-        if options.promptness != nil { commitTimes.note(committedThrough: raftChecker.committed.lastIndex, at: time) }
+        if options.latencyBound != nil { commitTimes.note(committedThrough: raftChecker.committed.lastIndex, at: time) }
     }
 }

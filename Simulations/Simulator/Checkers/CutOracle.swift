@@ -116,7 +116,7 @@ struct CutOracle {
         guard let channel = open[CutOracle.key(link, side)], channel.received < channel.frames.count,
             channel.frames[channel.received].checksum == checksum
         else {
-            throw Violation(.cut, "node \(machine + 1) takes in a frame on link \(link) that was not sent, or not in its turn")
+            throw Violation(.cut, "node \(machine + 1) receives a frame on link \(link) that was not sent or is out of order")
         }
         let place = channel.received
         for index in 0..<count { clocks[machine][index] = max(clocks[machine][index], channel.frames[place].clock[index]) }
@@ -165,7 +165,7 @@ struct CutOracle {
     }
 
     /// The number of snapshots that a machine recorded after `id`, by id or by time. The two orders may differ.
-    func recordsBehind(_ id: SnapshotID, _ machine: Int) -> Int {
+    func recordsAfter(_ id: SnapshotID, _ machine: Int) -> Int {
         let order = records[Place(id: id, machine: machine)]?.order ?? 0
         return records.count { $0.key.machine == machine && $0.key.id != id && ($0.key.id > id || $0.value.order > order) }
     }
@@ -173,7 +173,8 @@ struct CutOracle {
     /// Checks a part that was read back from disk.
     func finds(_ part: SnapshotPart, _ machine: Int) throws(Violation) {
         if parts[Place(id: part.id, machine: machine)] == part { return }
-        throw Violation(.cut, "snapshot \(part.id): the part that node \(machine + 1) has stored is not the one that it made")
+        throw Violation(
+            .cut, "snapshot \(part.id): the part that node \(machine + 1) has stored differs from the one that it recorded")
     }
 
     // MARK: checks
@@ -190,16 +191,16 @@ struct CutOracle {
             throw Violation(.cut, "snapshot \(manifest.id) contradicts itself: \(contradiction)")
         }
         if manifest.outcome != .aborted { named += manifest.parts.map { (manifest.id, Int($0.run.node.rawValue) - 1) } }
-        for part in manifest.parts { try judge(part, manifest) }
-        for channel in manifest.channels { try judge(channel, manifest) }
-        if manifest.isStrict { try judgeTime(manifest) }
+        for part in manifest.parts { try verify(part, manifest) }
+        for channel in manifest.channels { try verify(channel, manifest) }
+        if manifest.isStrict { try checkRealTime(manifest) }
     }
 
     /// Checks the recorded contents of the channels to one node.
-    private mutating func judge(_ part: SnapshotManifest.Part, _ manifest: SnapshotManifest) throws(Violation) {
+    private mutating func verify(_ part: SnapshotManifest.Part, _ manifest: SnapshotManifest) throws(Violation) {
         let receiver = Int(part.run.node.rawValue) - 1
         guard let stored = parts[Place(id: manifest.id, machine: receiver)], stored.summary == part.summary else {
-            throw Violation(.cut, "snapshot \(manifest.id): node \(receiver + 1) did not make the part that the manifest names")
+            throw Violation(.cut, "snapshot \(manifest.id): node \(receiver + 1) did not record the part that the manifest lists")
         }
         for source in part.summary.sources where manifest.parts.contains(where: { $0.run.node == source.from }) {
             let sender = Int(source.from.rawValue) - 1
@@ -233,7 +234,7 @@ struct CutOracle {
     }
 
     /// Checks the frame counts of one channel.
-    private func judge(_ listed: SnapshotManifest.Channel, _ manifest: SnapshotManifest) throws(Violation) {
+    private func verify(_ listed: SnapshotManifest.Channel, _ manifest: SnapshotManifest) throws(Violation) {
         let from = Int(listed.from.node.rawValue) - 1
         let to = Int(listed.to.rawValue) - 1
         guard let sender = records[Place(id: manifest.id, machine: from)],
@@ -241,7 +242,7 @@ struct CutOracle {
             let channel = channels.first(where: {
                 $0.from == from && $0.to == to && $0.incarnation == listed.from.incarnation.rawValue && $0.number == listed.number
             })
-        else { throw Violation(.cut, "snapshot \(manifest.id) lists a channel that there was not: \(listed)") }
+        else { throw Violation(.cut, "snapshot \(manifest.id) lists a channel that never existed: \(listed)") }
         let delivered = channel.frames.prefix(channel.received).count { $0.receivedAt <= receiver.at }
         let flying = inFlight(channel, manifest.id).count
         let lost = channel.frames.count { $0.sentAt <= sender.at && $0.receivedAt == 0 }
@@ -255,7 +256,7 @@ struct CutOracle {
         }
     }
 
-    private func judgeTime(_ manifest: SnapshotManifest) throws(Violation) {
+    private func checkRealTime(_ manifest: SnapshotManifest) throws(Violation) {
         let places = manifest.parts.compactMap { part -> (machine: Int, order: UInt64)? in
             let machine = Int(part.run.node.rawValue) - 1
             return records[Place(id: manifest.id, machine: machine)].map { (machine, $0.order) }
@@ -265,7 +266,7 @@ struct CutOracle {
             guard let early = departures[machine].last(where: { $0 < last }), early > recorded else { continue }
             throw Violation(
                 .cut,
-                "snapshot \(manifest.id) is strict, and a reply left node \(machine + 1) between its record and the last one")
+                "snapshot \(manifest.id) is strict, but a reply left node \(machine + 1) between its record and the last one")
         }
     }
 

@@ -39,14 +39,14 @@ final class DivergenceChecker: Component {
 
     /// Checks after each turn that every alarm has a cause, and that a correct node is taken out of service only if a majority
     /// was corrupted.
-    func judgeAlarms(_ machine: Machine, _ node: Node) throws(Violation) {
+    func checkAlarms(_ machine: Machine, _ node: Node) throws(Violation) {
         if affected.isEmpty {
             guard node.hasSeenDigestsDiffer || node.isDiverged else { return }
-            throw Violation(.stateDigest, "node \(machine.id) reports different digests, and no replica was corrupted")
+            throw Violation(.stateDigest, "node \(machine.id) reports different digests, but no replica was corrupted")
         }
         if isCorrupted(node) { noteAffected(machine) }
         if node.isDiverged, !affected.contains(machine.id), affected.count * 2 < machines.count {
-            throw Violation(.stateDigest, "node \(machine.id) takes itself for diverged, and only others were corrupted")
+            throw Violation(.stateDigest, "node \(machine.id) considers itself diverged, but only other nodes were corrupted")
         }
     }
 
@@ -54,7 +54,7 @@ final class DivergenceChecker: Component {
     var replicasAreRepaired: Bool {
         let nodes = machines.compactMap(\.node)
         guard let odd = nodes.first(where: { $0.isResyncing || isCorrupted($0) != isCorrupted(nodes[0]) }) else { return true }
-        world.unsettled = odd.isResyncing ? "node \(odd.id) is still resyncing" : "a corrupted replica was not detected"
+        world.unsettledReason = odd.isResyncing ? "node \(odd.id) is still resyncing" : "a corrupted replica was not detected"
         return false
     }
 

@@ -13,7 +13,7 @@ extension ExactlyOnce {
         for operation in history {
             switch operation.command {
             case .pushLeft(let element), .pushRight(let element):
-                if case .reply(let reply) = operation.outcome { try demandCount(reply, operation) }
+                if case .reply(let reply) = operation.outcome { try requireCount(reply, operation) }
                 pushes[element] = operation
             default: break
             }
@@ -31,10 +31,10 @@ extension ExactlyOnce {
         }
         for element in final {
             guard let earlier = seen.updateValue(nil, forKey: element) else { continue }
-            let how = earlier.map { "was popped: \($0)" } ?? "is there twice"
-            throw Violation(.exactlyOnce, "the queue holds \(abbreviated(element)) in the end, which \(how)")
+            let how = earlier.map { "was popped: \($0)" } ?? "it holds twice"
+            throw Violation(.exactlyOnce, "the final queue holds \(abbreviated(element)), which \(how)")
         }
-        try demandPushed(seen, pushes)
+        try requirePushed(seen, pushes)
         let lost = history.filter { operation in
             switch (operation.command, operation.outcome) {
             case (.pushLeft(let element), .reply), (.pushRight(let element), .reply): seen[element] == nil
@@ -49,16 +49,16 @@ extension ExactlyOnce {
         }
     }
 
-    private static func demandCount(_ reply: Reply, _ operation: Operation) throws(Violation) {
+    private static func requireCount(_ reply: Reply, _ operation: Operation) throws(Violation) {
         if case .integer(let count) = reply, count > 0 { return }
         throw Violation(.exactlyOnce, "a push was answered with \(reply): \(operation)")
     }
 
     /// Checks that every popped or remaining element was pushed and not refused, and was not popped before its push was sent.
-    private static func demandPushed(_ seen: [[UInt8]: Operation?], _ pushes: [[UInt8]: Operation]) throws(Violation) {
+    private static func requirePushed(_ seen: [[UInt8]: Operation?], _ pushes: [[UInt8]: Operation]) throws(Violation) {
         for (element, pop) in seen.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             guard let push = pushes[element] else {
-                throw Violation(.exactlyOnce, "the queue had \(abbreviated(element)), which nobody pushed")
+                throw Violation(.exactlyOnce, "the queue had \(abbreviated(element)), which was never pushed")
             }
             if push.outcome == .refused { throw Violation(.exactlyOnce, "a refused push is in the queue: \(push)") }
             if let pop, let returned = pop.returned, returned < push.invoked {

@@ -20,7 +20,7 @@ package enum ExactlyOnce {
             throw Violation(
                 .exactlyOnce,
                 "the counter holds \(final): \(acknowledged) were acknowledged, and \(doubtful.count) increments of unknown outcome "
-                    + "(\(doubtful.map(String.init).joined(separator: " "))) can't make up for the difference")
+                    + "(\(doubtful.map(String.init).joined(separator: " "))) can't explain the difference")
         }
     }
 
@@ -51,7 +51,7 @@ package enum ExactlyOnce {
             }
         }
         if known != ends.count {
-            throw Violation(.exactlyOnce, "the ledger holds \(ends.count) tokens, \(known) of them were ever sent")
+            throw Violation(.exactlyOnce, "the ledger holds \(ends.count) tokens, but only \(known) of them were sent")
         }
         try checkOrder(history, ends: ends, answered: answered)
     }
@@ -61,7 +61,7 @@ package enum ExactlyOnce {
         case .reply(.integer(let length)):
             guard let end else { throw Violation(.exactlyOnce, "an acknowledged append is not in the ledger: \(operation)") }
             if Int(length) != end {
-                throw Violation(.exactlyOnce, "an append was acknowledged at \(length) and stands at \(end): \(operation)")
+                throw Violation(.exactlyOnce, "an append was acknowledged at \(length) but ends at \(end): \(operation)")
             }
         case .reply(let other): throw Violation(.exactlyOnce, "an append was answered with \(other): \(operation)")
         case .refused:
@@ -79,13 +79,15 @@ package enum ExactlyOnce {
         switch (operation.command, reply) {
         case (.length, .integer(let number)): length = Int(number)
         case (.get, .bulk(let bytes)):
-            if !final.starts(with: bytes) { throw Violation(.linearizability, "the ledger changed behind a read: \(operation)") }
+            if !final.starts(with: bytes) {
+                throw Violation(.linearizability, "a read is not a prefix of the final ledger: \(operation)")
+            }
             length = bytes.count
         case (.get, .null): length = 0
         default: return nil
         }
         if length < 0 || length > final.count || (length > 0 && final[length - 1] != UInt8(ascii: ";")) {
-            throw Violation(.linearizability, "the ledger was never of this length: \(operation)")
+            throw Violation(.linearizability, "the ledger never had this length: \(operation)")
         }
         return length
     }
@@ -109,10 +111,10 @@ package enum ExactlyOnce {
                 guard let end = ends[token], end <= furthest else { continue }
                 throw Violation(
                     .exactlyOnce,
-                    "an append stands at \(end), before the \(furthest) that were there when it was sent: \(operation)")
+                    "an append ends at byte \(end), but the ledger had \(furthest) bytes when it was sent: \(operation)")
             } else if let length = lengths[operation.invoked], length < furthest {
                 throw Violation(
-                    .linearizability, "a read sees \(length) bytes of the ledger, where \(furthest) were there: \(operation)")
+                    .linearizability, "a read sees \(length) bytes of the ledger, which already had \(furthest): \(operation)")
             }
         }
     }

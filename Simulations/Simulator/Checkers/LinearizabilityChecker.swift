@@ -340,10 +340,10 @@ package struct LinearizabilityChecker {
         }
         let answered = operations.count - unknowns.count
         var text = "no order of the commands fits their replies. At best \(answered - fewestLeft) of \(answered) commands fit, "
-        text += "the key then holds \(bestValue), and this one does not fit any more: \(blocker)"
-        if let bestWitness { text += ". It would change what this one has still found: \(operations[bestWitness])" }
+        text += "the key then holds \(bestValue), and this command does not fit: \(blocker)"
+        if let bestWitness { text += ". It would overwrite the value that this command read: \(operations[bestWitness])" }
         if !around.isEmpty {
-            text += ". At the same time ran: " + around.prefix(12).map(\.element.description).joined(separator: "; ")
+            text += ". Concurrent commands: " + around.prefix(12).map(\.element.description).joined(separator: "; ")
         }
         let before = operations.filter { ($0.returned ?? .max) < blocker.invoked }.suffix(4)
         return text + ". Before: " + before.map(\.description).joined(separator: "; ")

@@ -3,7 +3,7 @@ import Consensus
 import Node
 
 /// A liveness phase: a minority is down and nothing else fails.
-struct Calm {
+struct LivenessPhase {
     var absent: [Int]
     /// When the phase began or the slowest node last made progress, and that node's applied index.
     var since: Instant
@@ -32,19 +32,19 @@ final class LivenessChecker: Component {
     }
 
     /// Begins a liveness phase that was waiting for a membership change or state file transfer to be half done, or for the
-    /// deposed leader of `FaultKind.exileLeader` to be needed.
-    func calmIfDue(afterTurnOf turned: Machine) throws(Violation) {
-        guard activeFaults.maySpring, activeFaults.armed.isArmed(.halfDoneChange) || activeFaults.exile != nil,
+    /// deposed leader of `FaultKind.deposeLeader` to be needed.
+    func beginIfDue(afterTurnOf turned: Machine) throws(Violation) {
+        guard activeFaults.mayInjectFault, activeFaults.armed.isArmed(.halfDoneChange) || activeFaults.deposedLeader != nil,
             let raft = turned.node?.raft
         else { return }
-        if let (machine, known) = activeFaults.exile,
+        if let (machine, known) = activeFaults.deposedLeader,
             world.isMajority(of: membershipTracker.membership.configuration, { $0 == machine.id || !known.contains($0) })
         {
-            activeFaults.exile = nil
+            activeFaults.deposedLeader = nil
             world.scheduleRestart(machine, after: Nanoseconds(0))
-            return try beginCalm(needing: machine)
+            return try beginPhase(needing: machine)
         }
-        if activeFaults.armed.isArmed(.halfDoneChange), isHalfDone(raft) { try beginCalm(among: raft.configuration) }
+        if activeFaults.armed.isArmed(.halfDoneChange), isHalfDone(raft) { try beginPhase(among: raft.configuration) }
     }
 
     /// Decides at random whether to begin now, while a leader sends a state file or a follower has a membership change that
@@ -64,10 +64,10 @@ final class LivenessChecker: Component {
     /// - Parameters:
     /// - configuration: the configuration whose voters are counted; by default the committed one.
     /// - needed: a machine that must stay up. The oldest of the others go down.
-    func beginCalm(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
+    func beginPhase(among configuration: Configuration? = nil, needing needed: Machine? = nil) throws(Violation) {
         activeFaults.armed.disarm(.halfDoneChange)
         let voters = machines.filter { (configuration ?? membershipTracker.membership.configuration).voters.contains($0.id) }
-        guard voters.count >= 3, beginning == nil, voters.allSatisfy({ $0.hasLog && !$0.hasForgotten && !$0.isSpoiled })
+        guard voters.count >= 3, startingPoint == nil, voters.allSatisfy({ $0.hasLog && !$0.hasLostData && !$0.isDiskDamaged })
         else { return }
         // Usually the leader goes down. If it stays up, all others must reconnect to it.
         var order = voters.map(\.index)
@@ -78,7 +78,7 @@ final class LivenessChecker: Component {
         if let needed { order = order.sorted().filter { $0 != needed.index } }
         let absent = Array(order.prefix((voters.count - 1) / 2))
         for index in absent { try crashes.crash(machines[index], mode: .any, losesPower: true) }
-        activeFaults.calm = Calm(absent: absent, since: time)
+        activeFaults.livenessPhase = LivenessPhase(absent: absent, since: time)
         activeFaults.armed.disarm(.reply)
         network.slowness = 1
         network.healPartition()
@@ -89,29 +89,32 @@ final class LivenessChecker: Component {
             (machine.pausedUntil, machine.busyUntil) = (time, min(machine.busyUntil, time))
             if machine.isUp { world.requestTurn(machine, at: time) }
         }
-        try continueCalm()
+        try checkProgress()
     }
 
-    func continueCalm() throws(Violation) {
-        guard var calm = activeFaults.calm else { unreachable("a calm is looked after while it lasts") }
-        for machine in machines where !calm.absent.contains(machine.index) && !machine.isUp && !machine.isGone {
+    func checkProgress() throws(Violation) {
+        guard var livenessPhase = activeFaults.livenessPhase else {
+            unreachable("progress is checked only during a liveness phase")
+        }
+        for machine in machines where !livenessPhase.absent.contains(machine.index) && !machine.isUp && !machine.isGone {
             try nodeDriver.start(machine)
         }
         let present = machines.filter { $0.isUp && !membershipTracker.wasRemoved($0) }
         let least = present.map(\.seen.appliedIndex).min() ?? .zero
-        if least != calm.applied { (calm.applied, calm.since) = (least, time) }
-        activeFaults.calm = calm
-        let isOverdue = time - calm.since > options.stallBound
-        if !canElect(present, isOverdue: isOverdue) || isServed(present) {
-            activeFaults.calm = nil
+        if least != livenessPhase.applied { (livenessPhase.applied, livenessPhase.since) = (least, time) }
+        activeFaults.livenessPhase = livenessPhase
+        let isOverdue = time - livenessPhase.since > options.stallBound
+        if !canElect(present, isOverdue: isOverdue) || allFollowLeader(present) {
+            activeFaults.livenessPhase = nil
             for machine in machines { activeFaults.setDiskFaults(machine.disk) }
-            for index in calm.absent { world.scheduleRestart(machines[index], after: world.faultSpan()) }
+            for index in livenessPhase.absent { world.scheduleRestart(machines[index], after: world.drawFaultDuration()) }
         } else if isOverdue {
             throw Violation(
                 .liveness,
-                "nodes \(present.map(\.id)) are a majority and well, and not all have got on since \(seconds(calm.since))")
+                "nodes \(present.map(\.id)) are a healthy quorum, but not all have made progress since \(seconds(livenessPhase.since))"
+            )
         } else {
-            world.queue.schedule(.calm, at: time + .milliseconds(10))
+            world.queue.schedule(.livenessCheck, at: time + .milliseconds(10))
         }
     }
 
@@ -132,7 +135,7 @@ final class LivenessChecker: Component {
     }
 
     /// Whether all follow one leader, and have applied an entry of its term.
-    private func isServed(_ present: [Machine]) -> Bool {
+    private func allFollowLeader(_ present: [Machine]) -> Bool {
         guard let leader = world.leader(), let first = leader.node?.raft.termStart else { return false }
         return present.allSatisfy { $0.node?.raft.leader == leader.id && $0.seen.appliedIndex >= first }
     }

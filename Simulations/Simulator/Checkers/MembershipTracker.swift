@@ -34,12 +34,12 @@ final class MembershipTracker: Component {
         membership.index = raft.commitIndex
         if certain == membership.configuration { return }
         if let back = certain.members.first(where: { id in machines.contains { $0.id == id && wasRemoved($0) } }) {
-            throw Violation(.vote, "node \(back) was removed, and its id is a member's again")
+            throw Violation(.vote, "node \(back) was removed, but its id is a member again")
         }
         membership.configuration = certain
         membership.term = raft.term
         world.statistics.memberChanges += 1
-        note("members are \(certain.voters) and \(certain.learners), who learn")
+        note("members are voters \(certain.voters) and learners \(certain.learners)")
         while let newest = certain.members.last, Int(newest.rawValue) > machines.count {
             let joined = factory.buildMachine(machines.count, identity: nil)
             joined.firstMembers = certain.members.filter { $0.rawValue <= joined.id.rawValue }
@@ -50,11 +50,11 @@ final class MembershipTracker: Component {
     }
 
     /// A removed node must never be elected again.
-    func judgeRemoved(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    func checkRemoved(_ machine: Machine, _ raft: Raft) throws(Violation) {
         if wasRemoved(machine), raft.term > membership.term {
             throw Violation(
                 .electionSafety,
-                "node \(machine.id) leads term \(raft.term), and was removed in term \(membership.term) or before")
+                "node \(machine.id) leads term \(raft.term), but was removed in term \(membership.term) or before")
         }
     }
 
@@ -64,21 +64,21 @@ final class MembershipTracker: Component {
 
     /// Stops removed nodes that cannot learn of their removal, as an operator would. A node learns of it only from members in its
     /// log or its startup options, and all of those may be gone.
-    func endStrays() throws(Violation) {
+    func stopOrphanedNodes() throws(Violation) {
         for machine in machines where wasRemoved(machine) {
             guard let raft = machine.node?.raft else { continue }
             let known =
                 raft.peerIDs
                 + (machine.firstMembers.isEmpty ? machines.prefix(options.nodeCount).map(\.id) : machine.firstMembers)
             if known.contains(where: { membership.configuration.members.contains($0) }) { continue }
-            note("node \(machine.id) knows none of those who are left")
+            note("node \(machine.id) was removed and knows no current member, so it is stopped")
             machine.isGone = true
             try crashes.crash(machine, mode: .any, losesPower: false)
         }
     }
 
     /// Whether all members are running and all removed nodes have stopped.
-    var everybodyIsBack: Bool {
+    var allMembersAreRunning: Bool {
         machines.allSatisfy { machine in
             if machine.isGone { return true }
             return !wasRemoved(machine) && (machine.isUp && !machine.isStopping || machine.refusal != nil)

@@ -9,18 +9,19 @@ final class RaftChecker: Component {
     private var contents = CommittedContents()
 
     override init(_ world: World) {
-        if let beginning = world.beginning {
+        if let startingPoint = world.startingPoint {
             committed = CommittedLog(
-                first: beginning.committedFrom, terms: beginning.committedTerms, knownBy: beginning.knownBy, in: beginning.knownIn
+                first: startingPoint.committedFrom, terms: startingPoint.committedTerms, knownBy: startingPoint.knownBy,
+                in: startingPoint.knownIn
             )
-            for (node, term) in beginning.leaders { _ = try? elections.leads(node, in: term) }
+            for (node, term) in startingPoint.leaders { _ = try? elections.leads(node, in: term) }
         }
         super.init(world)
     }
 
     /// Checks a node that has just become leader.
     func checkElection(_ machine: Machine, _ raft: Raft) throws(Violation) {
-        try demand { () throws(InvariantViolation) in
+        try require { () throws(InvariantViolation) in
             try elections.leads(machine.id, in: raft.term)
             try committed.leads(machine.id, in: raft.term, log: raft)
         }
@@ -28,7 +29,7 @@ final class RaftChecker: Component {
 
     /// Checks the entries that a node has committed since it was last observed.
     func checkCommit(_ machine: Machine, _ raft: Raft) throws(Violation) {
-        try demand { () throws(InvariantViolation) in
+        try require { () throws(InvariantViolation) in
             try committed.commits(
                 machine.id, in: raft.term, after: machine.seen.commitIndex, through: raft.commitIndex, log: raft)
             // Entries that were applied at startup or came in a state file are not in memory.
@@ -58,7 +59,7 @@ final class RaftChecker: Component {
     }
 
     /// Runs one of the cross-node checkers that `Consensus` provides and also uses in its own tests.
-    private func demand(_ body: () throws(InvariantViolation) -> Void) throws(Violation) {
+    private func require(_ body: () throws(InvariantViolation) -> Void) throws(Violation) {
         do throws(InvariantViolation) { try body() } catch { throw Violation(error) }
     }
 
@@ -73,10 +74,12 @@ final class RaftChecker: Component {
                 .progress, "node \(machine.id) goes back from commit index \(seen.commitIndex) to \(raft.commitIndex)")
         }
         if raft.commitIndex > raft.lastIndex {
-            throw Violation(.progress, "node \(machine.id) has committed \(raft.commitIndex) of \(raft.lastIndex) entries")
+            throw Violation(
+                .progress, "node \(machine.id) has committed \(raft.commitIndex), but its log ends at \(raft.lastIndex)")
         }
         if raft.appliedIndex > raft.commitIndex {
-            throw Violation(.progress, "node \(machine.id) has applied \(raft.appliedIndex) and committed \(raft.commitIndex)")
+            throw Violation(
+                .progress, "node \(machine.id) has applied \(raft.appliedIndex), but committed only \(raft.commitIndex)")
         }
     }
 
@@ -85,7 +88,7 @@ final class RaftChecker: Component {
         for other in machines where other !== machine {
             guard let otherRaft = other.node?.raft else { continue }
             let known = min(machine.seen.commitIndex, other.seen.commitIndex)
-            try demand { () throws(InvariantViolation) in
+            try require { () throws(InvariantViolation) in
                 try LogMatching.compare(raft, of: machine.id, otherRaft, of: other.id, above: known)
             }
         }

@@ -66,7 +66,7 @@ final class SnapshotChecker: Component {
         // of those.
         for (other, run) in zip(machines, cuts.runs[machine.index])
         where other !== machine && node.newestRun(of: other.id).rawValue < run {
-            throw Violation(.cut, "node \(machine.id) depends on run \(run) of node \(other.id), and has not heard of it")
+            throw Violation(.cut, "node \(machine.id) depends on incarnation \(run) of node \(other.id) without knowing of it")
         }
     }
 
@@ -78,7 +78,7 @@ final class SnapshotChecker: Component {
         do throws(StorageError) {
             part = try readPart(id, of: machine).part
         } catch {
-            throw Violation(.cut, "node \(machine.id) has stored its part of snapshot \(id), and it can't be read: \(error)")
+            throw Violation(.cut, "node \(machine.id) has stored its part of snapshot \(id), but it can't be read: \(error)")
         }
         try cuts.finds(part, machine.index)
     }
@@ -86,20 +86,20 @@ final class SnapshotChecker: Component {
     /// Reads a part that a manifest lists. Returns nil if it may legitimately be gone: the disk is damaged, newer parts replaced
     /// it, or the node needed the space.
     private func reportedPart(_ id: SnapshotID, of machine: Machine) throws(Violation) -> SnapshotPartFile? {
-        if machine.isSpoiled || machine.hasLostFiles { return nil }
+        if machine.isDiskDamaged || machine.hasLostFiles { return nil }
         if machine.disk.files[SnapshotFile.part(id).name] == nil {
-            if cuts.recordsBehind(id, machine.index) >= SnapshotFile.keptMax || machine.droppedParts.contains(id) { return nil }
-            throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), and it is gone")
+            if cuts.recordsAfter(id, machine.index) >= SnapshotFile.keptMax || machine.droppedParts.contains(id) { return nil }
+            throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), but the file is missing")
         }
         do throws(StorageError) {
             return try readPart(id, of: machine)
         } catch {
-            throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), and it can't be read: \(error)")
+            throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), but it can't be read: \(error)")
         }
     }
 
     /// Checks that every part in a manifest can be read until newer parts replace it.
-    func judgeParts() throws(Violation) {
+    func checkParts() throws(Violation) {
         for (id, machine) in cuts.named { _ = try reportedPart(id, of: machines[machine]) }
     }
 
@@ -137,7 +137,7 @@ final class SnapshotChecker: Component {
     func askForLastSnapshot() {
         guard options.takesSnapshots else { return }
         finalSnapshot.noteRequest(at: time)
-        connections.connect(world.addClient(.lastSnapshot, isPatient: true))
+        connections.connect(world.addClient(.lastSnapshot, waitsForever: true))
     }
 
     func takeSnapshotReply(_ reply: Reply, _ client: Client) throws(Violation) {
@@ -176,7 +176,7 @@ final class SnapshotChecker: Component {
             return false
         }
         throw Violation(
-            .cut, "snapshot \(lastSnapshot), taken when nothing failed any more, is \(outcome): \(cuts.lastDefects)")
+            .cut, "snapshot \(lastSnapshot), taken after all faults had healed, is \(outcome): \(cuts.lastDefects)")
     }
 
     /// Reads the parts from the simulated disks. Returns nil if one is damaged or was replaced by newer ones.

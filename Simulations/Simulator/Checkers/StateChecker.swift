@@ -20,7 +20,7 @@ final class StateChecker: Component {
         self.membershipTracker = membershipTracker
         fileSampler = FileSampler(machines: world.options.machinesMax, stateFilesOneIn: world.options.changesMembers ? 2 : 8)
         // The snapshot's own verification has already compared these.
-        for state in world.beginning?.states ?? [] {
+        for state in world.startingPoint?.states ?? [] {
             try? digests.applied(state.node, through: state.appliedIndex, digest: state.digest)
         }
         super.init(world)
@@ -31,14 +31,14 @@ final class StateChecker: Component {
         machine.digestCache = cache
         let digest = cache.digest()
         if node.machine.appliedIndex.rawValue % 64 == 0, digest != node.machine.digest() {
-            throw Violation(.stateDigest, "a key of node \(machine.id) has changed, and its version has not")
+            throw Violation(.stateDigest, "a key of node \(machine.id) has changed, but its version has not")
         }
         // Audit only one node, so that the others keep using the code paths for keys without observers.
         if machine.index == min(1, options.nodeCount - 1),
             let untold = ChangeAudit.untold(node.machine, in: CommandGenerator.databases)
         {
             throw Violation(
-                .transaction, "\(untold) at node \(machine.id), and who watches it, waits for it or keeps it is not told")
+                .transaction, "\(untold) at node \(machine.id), but its watchers, blocked clients and caches were not notified")
         }
         var value = digest.high ^ digest.low
         if options.planted == .otherState, machine.index == 0, raftChecker.committed.lastIndex > LogIndex(50) { value ^= 1 }
@@ -54,7 +54,7 @@ final class StateChecker: Component {
 
     /// Reads a node's newest state file as a restart would. It must be intact and hold the state as of its last entry.
     func readStateFile(of machine: Machine) throws(Violation) {
-        guard !machine.isSpoiled, !machine.hasRottenStateFile,
+        guard !machine.isDiskDamaged, !machine.hasCorruptStateFile,
             // Skip files that the disk corrupted when they were written: the node does not rely on them.
             let name = machine.disk.stateFiles.last(where: { !machine.disk.lost.contains($0) })
         else { return }

@@ -27,7 +27,7 @@ final class TurnObserver: Component {
         let raft = node.raft
         if node.filesWrittenWrong > 0 {
             throw Violation(
-                .recovery, "node \(machine.id) has written a file that can't be loaded, and its disk has it as it was written")
+                .recovery, "node \(machine.id) has written a file that can't be loaded, although its disk is intact")
         }
         if options.planted == nil, let broken = RaftInvariants.violation(of: raft) {
             throw Violation(.progress, "node \(machine.id): \(broken)")
@@ -41,13 +41,15 @@ final class TurnObserver: Component {
         if world.tracer != nil { checkers.raft.traceExchanges(machine, node, raft) }
         try checkers.raft.observeProgress(machine, raft)
         // The white-box checks are off with a planted bug, which is meant to test one of the other checkers.
-        if options.planted == nil { try checkers.whiteBox.observeInside(machine, node, raft) }
+        if options.planted == nil { try checkers.whiteBox.checkTurn(machine, node, raft) }
         var leads = raft.role == .leader
-        if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, world.sabotageNow() { leads = true }
+        if options.planted == .secondLeader, raft.role == .follower, raft.leader != nil, world.triggersPlantedBug() {
+            leads = true
+        }
         if leads && machine.seen.ledTerm != raft.term {
             machine.seen.ledTerm = raft.term
             try checkers.raft.checkElection(machine, raft)
-            try checkers.members.judgeRemoved(machine, raft)
+            try checkers.members.checkRemoved(machine, raft)
             note("node \(machine.id) leads term \(raft.term) with log through \(raft.lastIndex)")
             try checkers.raft.compareLogs(machine, raft)
             triggers.noticeLeader(machine)
@@ -63,32 +65,32 @@ final class TurnObserver: Component {
             checkers.budgets.noteCommit()
             try checkers.members.observeMembers(machine, raft)
         }
-        if options.planted == nil { try checkers.divergence.judgeAlarms(machine, node) }
+        if options.planted == nil { try checkers.divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
             machine.seen.appliedIndex = node.machine.appliedIndex
             try checkers.state.observeState(machine, node)
             if options.planted == nil { try checkers.divergence.compareDerivedState(machine, node) }
             checkers.members.noteApplied(raft)
             try workloads.expiry.observeTime(machine, node)
-            if workloads.keys.initial.isUndecided { try workloads.keys.openIfDecided(node) }
+            if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }
             try workloads.blocking.observeWaiting(machine, node)
         }
-        noteRemembered(machine, node, isReturning: raft.isReturning)
+        noteResyncProgress(machine, node, isReturning: raft.isReturning)
         try checkers.state.noticeStateFile(machine, node)
         triggers.noticeRole(machine, raft, leads: leads)
-        try scriptedFaults.advancePlot(machine)
+        try scriptedFaults.advanceScenario(machine)
     }
 
     /// Records when a node has finished resyncing.
-    private func noteRemembered(_ machine: Machine, _ node: Node, isReturning: Bool) {
+    private func noteResyncProgress(_ machine: Machine, _ node: Node, isReturning: Bool) {
         if !machine.hasLog, node.raft.lastIndex > .zero { machine.hasLog = true }
         if isReturning { machine.lacksVote = true } else if machine.lacksVote, node.isWholeOnDisk { machine.lacksVote = false }
         // A node cannot know what it lost until it has heard from a leader.
-        guard machine.hasForgotten, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
-            node.machine.appliedIndex >= machine.forgotThrough
+        guard machine.hasLostData, !isReturning, node.isWholeOnDisk, node.raft.leader != nil,
+            node.machine.appliedIndex >= machine.lostThrough
         else { return }
-        note("node \(machine.id) has its state back")
-        machine.hasForgotten = false
+        note("node \(machine.id) has finished resyncing")
+        machine.hasLostData = false
         machine.hasLostTail = false
     }
 }

@@ -9,7 +9,7 @@ import Database
 /// absent and return. The clients of an absent node leave their queues but stay blocked.
 struct WaitingOrder {
     private struct Seen {
-        var run: UInt64
+        var generation: UInt64
         var appliedIndex: LogIndex
         var lines: [[ClientReference]]
     }
@@ -25,20 +25,23 @@ struct WaitingOrder {
     ///
     /// - Parameter waits: whether a client is still blocked, even if it is in no queue.
     mutating func look(
-        _ machine: Int, run: UInt64, appliedIndex: LogIndex, _ lines: [[ClientReference]], _ waits: (ClientReference) -> Bool
+        _ machine: Int, generation: UInt64, appliedIndex: LogIndex, _ lines: [[ClientReference]],
+        _ waits: (ClientReference) -> Bool
     ) -> [(place: Int, client: ClientReference)] {
-        defer { seen[machine] = Seen(run: run, appliedIndex: appliedIndex, lines: lines) }
-        guard let before = seen[machine], before.run == run, before.appliedIndex.next == appliedIndex else { return [] }
+        defer { seen[machine] = Seen(generation: generation, appliedIndex: appliedIndex, lines: lines) }
+        guard let before = seen[machine], before.generation == generation, before.appliedIndex.next == appliedIndex else {
+            return []
+        }
         var overtakers: [(place: Int, client: ClientReference)] = []
         for (place, line) in lines.enumerated() {
-            var somebodyStays = false
+            var earlierClientStays = false
             for client in before.lines[place] {
                 if line.contains(client) {
-                    somebodyStays = true
+                    earlierClientStays = true
                 } else if !waits(client) {
                     left += 1
                     let isElsewhere = before.lines.indices.contains { $0 != place && before.lines[$0].contains(client) }
-                    if somebodyStays && !isElsewhere { overtakers.append((place, client)) }
+                    if earlierClientStays && !isElsewhere { overtakers.append((place, client)) }
                 }
             }
         }

@@ -3,7 +3,7 @@ import Consensus
 import Node
 
 /// What the white-box checks remember about a node.
-struct Inside {
+struct WhiteBoxState {
     /// The term and index of a log's last entry, ordered as in an election (Raft paper, section 5.4.1).
     typealias Position = (term: Term, index: LogIndex)
 
@@ -21,9 +21,9 @@ struct Inside {
     var overdue = (deadline: Instant.never, turns: 0)
     /// By the node's own clock: when it last received bytes from each machine, and since when it has been an active leader.
     var heardAt = [Instant](repeating: Instant(nanoseconds: 0), count: 64)
-    var listensSince = Instant.never
-    var hasSpoken = false
-    var spending = Spending()
+    var leadsSince = Instant.never
+    var hasSentToPeers = false
+    var budgets = BudgetState()
     /// Whether the node is resyncing after data loss (so it may not vote), and has stored that on its disk.
     var isReturning = false
 
@@ -47,98 +47,99 @@ final class WhiteBoxChecker: Component {
     }
 
     /// Runs after a turn, before its commits and elections are recorded.
-    func observeInside(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
-        if let memory = machine.inside.memory, let broken = RaftInvariants.violation(from: memory, to: raft) {
+    func checkTurn(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+        if let memory = machine.whiteBox.memory, let broken = RaftInvariants.violation(from: memory, to: raft) {
             throw Violation(.progress, "node \(machine.id): \(broken)")
         }
-        machine.inside.memory = RaftInvariants.Memory(raft)
+        machine.whiteBox.memory = RaftInvariants.Memory(raft)
         let durable = (term: raft.term(at: raft.durableIndex) ?? .zero, index: raft.durableIndex)
-        if durable.index > raft.baseIndex, machine.disk.promises?.has(durable.index, of: durable.term) != true {
+        if durable.index > raft.baseIndex, machine.disk.durable?.has(durable.index, of: durable.term) != true {
             throw Violation(
                 .durability,
-                "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, and its disk has it not")
+                "node \(machine.id) counts entry \(durable.index) of term \(durable.term) as durable, but it is not on its disk")
         }
-        machine.inside.durable = durable
+        machine.whiteBox.durable = durable
         machine.furthest = (max(machine.furthest.term, raft.term), max(machine.furthest.commit, raft.commitIndex))
-        if node.maySpeak { try judgePace(machine, raft) }
-        if node.maySpeak { machine.inside.hasSpoken = true }
-        machine.inside.isReturning = raft.isReturning && (node.maySpeak || machine.inside.isReturning)
-        try judgeIsolation(machine, node, raft)
-        try judgeVote(machine, raft)
-        if raft.role == .leader { try judgeLeader(machine, raft) }
-        try judgeReads(machine, node)
-        try budgets.judgeBudgets(machine, node, raft)
-        if options.changesMembers { try judgeMembers(machine, raft) }
+        if node.maySpeak { try checkSendingAndDeadlines(machine, raft) }
+        if node.maySpeak { machine.whiteBox.hasSentToPeers = true }
+        machine.whiteBox.isReturning = raft.isReturning && (node.maySpeak || machine.whiteBox.isReturning)
+        try checkIsolation(machine, node, raft)
+        try checkVote(machine, raft)
+        if raft.role == .leader { try checkLeader(machine, raft) }
+        try checkReads(machine, node)
+        try budgets.checkBudgets(machine, node, raft)
+        if options.changesMembers { try checkMembers(machine, raft) }
     }
 
     private func machine(of id: NodeID) -> Machine? { Int(id.rawValue) <= machines.count ? machines[Int(id.rawValue) - 1] : nil }
 
-    private func had(_ id: NodeID, _ entry: Inside.Position) -> Bool {
-        machine(of: id)?.disk.promises?.had(entry.index, of: entry.term) ?? false
+    private func had(_ id: NodeID, _ entry: WhiteBoxState.Position) -> Bool {
+        machine(of: id)?.disk.durable?.had(entry.index, of: entry.term) ?? false
     }
 
     /// Finds bugs that only cost time. The end of a turn may leave new work for the next turn, so a check fails only after three
     /// turns.
-    private func judgePace(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkSendingAndDeadlines(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let starved = RaftInvariants.starvedPeer(of: raft)
-        machine.inside.starvingTurns = starved == nil ? 0 : machine.inside.starvingTurns + 1
-        if let starved, machine.inside.starvingTurns >= 3 {
+        machine.whiteBox.starvingTurns = starved == nil ? 0 : machine.whiteBox.starvingTurns + 1
+        if let starved, machine.whiteBox.starvingTurns >= 3 {
             throw Violation(
-                .throughput, "node \(machine.id) has entries for node \(starved) and room in its window, and sends none")
+                .throughput, "node \(machine.id) has entries for node \(starved) and space in its send window, but sends none")
         }
         let deadline = raft.nextDeadline
-        let isLeft = deadline == machine.inside.overdue.deadline && deadline < machine.clock.now(at: time).instant
-        machine.inside.overdue = (deadline, isLeft ? machine.inside.overdue.turns + 1 : 0)
-        if machine.inside.overdue.turns >= 3 {
+        let isLeft = deadline == machine.whiteBox.overdue.deadline && deadline < machine.clock.now(at: time).instant
+        machine.whiteBox.overdue = (deadline, isLeft ? machine.whiteBox.overdue.turns + 1 : 0)
+        if machine.whiteBox.overdue.turns >= 3 {
             throw Violation(
                 .driverContract,
-                "a deadline of consensus has passed at node \(machine.id), and turn after turn nothing comes of it")
+                "node \(machine.id) has not handled an expired Raft deadline for several turns")
         }
     }
 
     /// A leader that hears from no quorum must step down, so that its clients get an error.
-    private func judgeIsolation(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
+    private func checkIsolation(_ machine: Machine, _ node: Node, _ raft: Raft) throws(Violation) {
         let now = machine.clock.now(at: time).instant
         guard raft.role == .leader, machine.seen.ledTerm == raft.term, node.maySpeak else {
-            machine.inside.listensSince = .never
+            machine.whiteBox.leadsSince = .never
             return
         }
-        machine.inside.listensSince = min(machine.inside.listensSince, now)
+        machine.whiteBox.leadsSince = min(machine.whiteBox.leadsSince, now)
         let bound = Nanoseconds(options.raft.electionTimeoutMax.rawValue + 2 * options.raft.heartbeatInterval.rawValue)
-        guard now - machine.inside.listensSince > bound,
+        guard now - machine.whiteBox.leadsSince > bound,
             !world.isMajority(
-                of: raft.configuration, { $0 == machine.id || now - machine.inside.heardAt[Int($0.rawValue) - 1] <= bound })
+                of: raft.configuration, { $0 == machine.id || now - machine.whiteBox.heardAt[Int($0.rawValue) - 1] <= bound })
         else { return }
-        throw Violation(.liveness, "node \(machine.id) leads, and has heard no majority for \(bound.rawValue / 1_000_000) ms")
+        throw Violation(
+            .liveness, "node \(machine.id) is still leader without hearing from a quorum for \(bound.rawValue / 1_000_000) ms")
     }
 
-    private func judgeVote(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkVote(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let (state, last) = (HardState(term: raft.term, vote: raft.vote), (term: raft.lastTerm, index: raft.lastIndex))
-        defer { (machine.inside.hardState, machine.inside.last) = (state, last) }
-        guard state != machine.inside.hardState, let vote = raft.vote else { return }
-        if raft.role == .candidate { machine.inside.campaigns[raft.term] = last }
+        defer { (machine.whiteBox.hardState, machine.whiteBox.last) = (state, last) }
+        guard state != machine.whiteBox.hardState, let vote = raft.vote else { return }
+        if raft.role == .candidate { machine.whiteBox.campaigns[raft.term] = last }
         // A resyncing node adopts votes that it cast earlier. Those are not new votes.
-        guard raft.leader == nil, !raft.isReturning, last == machine.inside.last,
-            let other = self.machine(of: vote)?.inside.campaigns[raft.term], other < last
+        guard raft.leader == nil, !raft.isReturning, last == machine.whiteBox.last,
+            let other = self.machine(of: vote)?.whiteBox.campaigns[raft.term], other < last
         else { return }
         throw Violation(
             .vote, "node \(machine.id), whose log ends with \(last), votes for node \(vote), whose log ends with \(other)")
     }
 
-    private func judgeLeader(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkLeader(_ machine: Machine, _ raft: Raft) throws(Violation) {
         let term = raft.term
         if machine.seen.ledTerm != term,
             !world.isMajority(
-                of: raft.configuration, { self.machine(of: $0)?.disk.promises?.hadVote(for: machine.id, in: term) ?? false })
+                of: raft.configuration, { self.machine(of: $0)?.disk.durable?.hadVote(for: machine.id, in: term) ?? false })
         {
-            throw Violation(.vote, "node \(machine.id) leads term \(term), and no majority of the disks had a vote for it")
+            throw Violation(.vote, "node \(machine.id) leads term \(term), without durable votes from a quorum")
         }
         for peer in raft.peers where peer.matchIndex > .zero {
             guard let other = self.machine(of: peer.peer) else { continue }
             // An acknowledgement from an earlier term is invalid: a leader in between may have overwritten the entries.
             if other.furthest.term < term {
                 throw Violation(
-                    .durability, "node \(machine.id) counts on node \(peer.peer) in term \(term), of which that has never heard")
+                    .durability, "node \(machine.id) counts an ack of node \(peer.peer), which has never seen term \(term)")
             }
             // With its own removal in its log, the peer would neither campaign nor vote for nodes that lack that entry.
             if options.changesMembers, peer.matchIndex > raft.appliedIndex,
@@ -150,9 +151,10 @@ final class WhiteBoxChecker: Component {
             // The peer may have received committed entries in a state file.
             if peer.matchIndex <= other.furthest.commit { continue }
             let hadIt = raft.term(at: peer.matchIndex).map { had(peer.peer, ($0, peer.matchIndex)) }
-            if hadIt ?? other.disk.promises?.reached(peer.matchIndex) ?? false { continue }
+            if hadIt ?? other.disk.durable?.reached(peer.matchIndex) ?? false { continue }
             throw Violation(
-                .durability, "node \(machine.id) counts on entry \(peer.matchIndex) at node \(peer.peer), whose disk never had it"
+                .durability,
+                "node \(machine.id) counts entry \(peer.matchIndex) as replicated to node \(peer.peer), whose disk never had it"
             )
         }
         let index = raft.commitIndex
@@ -163,21 +165,22 @@ final class WhiteBoxChecker: Component {
         // A membership change may have been appended after the commit, in the same turn.
         if world.isMajority(of: raft.configuration, { had($0, (term, index)) }) { return }
         if world.isMajority(of: raft.configuration(at: index), { had($0, (term, index)) }) { return }
-        throw Violation(.durability, "node \(machine.id) commits entry \(index), which no majority of the disks had")
+        throw Violation(.durability, "node \(machine.id) commits entry \(index), which was never on a quorum of disks")
     }
 
-    private func judgeReads(_ machine: Machine, _ node: Node) throws(Violation) {
+    private func checkReads(_ machine: Machine, _ node: Node) throws(Violation) {
         while let read = node.readsServed?.popLast() {
-            guard let known = machine.inside.commits.last(where: { $0.at <= read.since }), read.from < known.index else {
+            guard let known = machine.whiteBox.commits.last(where: { $0.at <= read.since }), read.from < known.index else {
                 continue
             }
             throw Violation(
-                .readIndex, "node \(machine.id) serves reads at entry \(read.from) that came when \(known.index) was committed")
+                .readIndex,
+                "node \(machine.id) serves reads at index \(read.from), but \(known.index) was committed when they arrived")
         }
     }
 
     /// A node with the highest commit index must have the committed membership.
-    private func judgeMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
+    private func checkMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
         guard raft.commitIndex == membershipTracker.membership.index,
             membershipTracker.membership.configuration.newestID != NodeID(0)
         else { return }
@@ -185,28 +188,30 @@ final class WhiteBoxChecker: Component {
         if voters == membershipTracker.membership.configuration.voters { return }
         throw Violation(
             .vote,
-            "at entry \(raft.commitIndex) node \(machine.id) has the voters \(voters), others \(membershipTracker.membership.configuration.voters)"
+            "at entry \(raft.commitIndex) node \(machine.id) has the voters \(voters), but others have \(membershipTracker.membership.configuration.voters)"
         )
     }
 
     /// A restart must recover everything that the previous incarnation made durable, unless the disk has lost data.
-    func judgeStart(_ machine: Machine) throws(Violation) {
-        guard let node = machine.node, let promises = machine.disk.promises else { return }
-        let (raft, written, memories, durable) = (node.raft, promises.hardState, promises.memories, machine.inside.durable)
-        if machine.inside.isReturning, !raft.isReturning, !machine.isSpoiled {
-            throw Violation(.vote, "node \(machine.id) had come back with less, and a restart gives it its vote again")
+    func checkStart(_ machine: Machine) throws(Violation) {
+        guard let node = machine.node, let contents = machine.disk.durable else { return }
+        let (raft, written, memories, durable) = (node.raft, contents.hardState, contents.memories, machine.whiteBox.durable)
+        if machine.whiteBox.isReturning, !raft.isReturning, !machine.isDiskDamaged {
+            throw Violation(.vote, "node \(machine.id) was resyncing after data loss, but may vote after a restart")
         }
-        promises.recovered(raft)
-        machine.inside = Inside(hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.inside.campaigns)
-        machine.inside.spending.logBytesAtStart = promises.writtenBytes
-        if machine.hasForgotten || machine.isSpoiled { return }
+        contents.recovered(raft)
+        machine.whiteBox = WhiteBoxState(
+            hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.whiteBox.campaigns)
+        machine.whiteBox.budgets.logBytesAtStart = contents.writtenBytes
+        if machine.hasLostData || machine.isDiskDamaged { return }
         if raft.term < written.term || raft.term == written.term && written.vote != nil && raft.vote != written.vote {
-            throw Violation(.durability, "node \(machine.id) had written \(written), and starts with \(machine.inside.hardState)")
+            throw Violation(
+                .durability, "node \(machine.id) had written \(written), but restarts with \(machine.whiteBox.hardState)")
         }
         for memory in memories {
             let found = node.memory(of: memory.node)
             if found.run >= memory.run && found.votedIn >= memory.votedIn { continue }
-            throw Violation(.durability, "node \(machine.id) had written \(memory), and starts with \(found)")
+            throw Violation(.durability, "node \(machine.id) had written \(memory), but restarts with \(found)")
         }
         // Installing a state file empties a log that had diverged.
         if raft.baseIndex > .zero, raft.lastIndex == raft.baseIndex { return }

@@ -1,7 +1,7 @@
 /// The transaction in progress of a bank client (`BankWorkload`).
 struct BankState {
     /// What it read from an account after WATCH.
-    struct Sight {
+    struct WatchedAccount {
         let account: Int
         var replies: [Reply] = []
     }
@@ -12,16 +12,16 @@ struct BankState {
         var isSentAgain = false
     }
 
-    var sight: Sight?
+    var watchedAccount: WatchedAccount?
     var once: Once?
     /// The number of KV.ONCE transactions so far.
     var ordinal = 0
 
     /// Whether no transaction is in progress.
-    var isIdle: Bool { sight == nil && once == nil }
+    var isIdle: Bool { watchedAccount == nil && once == nil }
 
     /// A WATCH ends with its connection.
-    mutating func connectionIsLost() { sight = nil }
+    mutating func connectionIsLost() { watchedAccount = nil }
 }
 
 /// The step that a reply to a bank client belongs to.

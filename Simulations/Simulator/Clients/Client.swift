@@ -17,9 +17,9 @@ final class Client {
         /// PTTL of such a key, with the number of elections when it was sent.
         case lifetime(Int, sentAt: Instant, elections: Int)
         /// A generated command, which has no model. Any reply but "unknown command" is accepted.
-        case drawn([[UInt8]])
+        case generated([[UInt8]])
         /// EXEC after this many generated commands.
-        case drawnTogether(Int)
+        case generatedTransaction(Int)
         /// DEBUG RELOAD: the node compares its state with the state rebuilt from its disk.
         case selfCheck
         /// Any reply is accepted.
@@ -31,9 +31,9 @@ final class Client {
         /// MULTI, or a command queued after it.
         case queued
         /// EXEC of a transaction with these operations of the history.
-        case together([Int])
-        /// A push of these elements. With `areNone`, the same transaction pops them again.
-        case puts([Int], areNone: Bool)
+        case transaction([Int])
+        /// A push of these elements. With `arePoppedAtOnce`, the same transaction pops them again.
+        case pushes([Int], arePoppedAtOnce: Bool)
         /// A blocking command with its timeout (0 for none) and, for a move, the index of its source key.
         case take(milliseconds: Int, sentAt: Instant, source: Int?)
         /// A step of a bank client (`BankWorkload`).
@@ -43,13 +43,13 @@ final class Client {
         /// A subscriber's PING.
         case pong([UInt8])
         /// A command of a caching client.
-        case kept(KeptStep)
+        case caching(CachingStep)
         /// A command of a streaming client.
         case streamed(StreamStep)
         /// A command of an ACL client (`ACLWorkload`).
         case user(UserStep)
         /// A command of a client that combines features (`MixedWorkload`).
-        case juggling(JugglingStep)
+        case mixed(MixedStep)
         /// After QUIT, the connection must close without another reply.
         case end
         /// KV.SNAPSHOT TAKE, which returns an id or says that too many snapshots are open.
@@ -73,19 +73,19 @@ final class Client {
         case producer
         case consumer
         /// Transfers amounts between accounts in transactions.
-        case banker
-        /// Publishers publish messages, and listeners subscribe to them.
+        case bank
+        /// Publishers publish messages, and subscribers receive them.
         case publisher
-        case listener
+        case subscriber
         /// Caches what it reads until it gets an invalidation.
-        case keeper
+        case caching
         /// Sends without waiting for replies.
         case streamer
-        /// The warden creates and revokes ACL users, and guests log in as them.
-        case warden
-        case guest
+        /// The administrator creates and revokes ACL users, and the other clients log in as them.
+        case aclAdmin
+        case aclUser
         /// Uses several features together.
-        case juggler
+        case mixed
         /// Requests leadership transfers and membership changes.
         case `operator`
         /// Takes distributed snapshots at any time, on any node.
@@ -104,7 +104,7 @@ final class Client {
     var generator: CommandGenerator
     var random: RandomGenerator
     /// The bounds of its reply timeout; nil if it waits forever.
-    let patience: ClosedRange<Nanoseconds>?
+    let replyTimeout: ClosedRange<Nanoseconds>?
 
     var link: Link?
     /// The number of its current connection, unique in the run.
@@ -124,36 +124,36 @@ final class Client {
     /// When the last batch was sent.
     var sentAt = Instant(nanoseconds: 0)
     /// The number of pushes when it sent its last batch, or when the faults healed.
-    var putsBefore = 0
+    var pushesBefore = 0
     /// The state of a bank client.
     var bank = BankState()
     /// The state of a streaming client.
     var stream = StreamState()
     /// The key that it watches, and the value that it read.
     var watched: (key: String, value: Reply)?
-    /// The login state of a guest.
-    var visit = Visit()
+    /// The login state of an ACL client.
+    var login = LoginState()
     /// Its subscriptions by channel, and when it last sent UNSUBSCRIBE.
-    var listening: [Int: Int] = [:]
+    var subscriptions: [Int: Int] = [:]
     var leftAt = Instant(nanoseconds: 0)
     /// For a named subscriber: its name, and the subscriptions that it resumes after reconnecting.
-    var listenerName: String?
-    var followed: [Int: Int] = [:]
+    var subscriberName: String?
+    var resumedSubscriptions: [Int: Int] = [:]
     /// Its client-side cache.
-    var kept = KeptValues()
+    var cache = ClientCache()
     var onlyReads = false
     /// A scenario's unsent commands, and the replies not shown yet.
     var script: [[[UInt8]]] = []
-    var heard: [Reply] = []
+    var unshownReplies: [Reply] = []
     /// Whether it has stopped sending.
     var isRetired = false
 
-    init(index: Int, role: Role, random: RandomGenerator, patience: ClosedRange<Nanoseconds>?) {
+    init(index: Int, role: Role, random: RandomGenerator, replyTimeout: ClosedRange<Nanoseconds>?) {
         self.index = index
         self.role = role
         self.random = random
         generator = CommandGenerator(random: RandomGenerator(seed: random.state ^ 0x5851_F42D_4C95_7F2D))
-        self.patience = patience
+        self.replyTimeout = replyTimeout
     }
 
     /// Returns a value that is unique in the run.

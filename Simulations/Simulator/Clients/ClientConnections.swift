@@ -17,14 +17,14 @@ final class ClientConnections: Component {
     func schedule(_ client: Client, after span: Nanoseconds) {
         client.epoch += 1
         // A timed run needs pauses between entries. Otherwise the next entry would hide a reply that waits for a timer.
-        let isLeisurely = options.promptness != nil && phase == .safety
-        let span = isLeisurely ? min(Nanoseconds(span.rawValue * 30), .milliseconds(2_000)) : span
+        let isTimedRun = options.latencyBound != nil && phase == .safety
+        let span = isTimedRun ? min(Nanoseconds(span.rawValue * 30), .milliseconds(2_000)) : span
         world.queue.schedule(.client(client.index, epoch: client.epoch), at: time + span)
     }
 
     func connect(_ client: Client, to machine: Int? = nil) {
         var target = machine ?? client.random.index(below: machines.count)
-        if machine == nil, options.seeksLeader, client.random.chance(7, in: 8), let leader = world.leader() {
+        if machine == nil, options.prefersLeader, client.random.chance(7, in: 8), let leader = world.leader() {
             target = leader.index
         }
         if case .auditor(let only) = client.role { target = only }
@@ -35,11 +35,11 @@ final class ClientConnections: Component {
     }
 
     /// The client closes its connection.
-    func hangUp(_ client: Client) {
+    func disconnect(_ client: Client) {
         guard let link = client.link else { return }
         link.ends[0] = .gone
         network.endStream(link, from: 0, loses: client.random.chance(1, in: 2))
-        forget(client)
+        resetConnection(client)
         network.forgetIfOver(link)
         if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
     }
@@ -48,31 +48,31 @@ final class ClientConnections: Component {
     func lost(_ client: Client, _ link: Link) {
         guard client.link === link else { return }
         link.ends[0] = .gone
-        forget(client)
+        resetConnection(client)
         if !client.isRetired { schedule(client, after: client.random.exponential(mean: .milliseconds(10))) }
     }
 
     /// Resets the client's connection state. Unanswered commands may have been executed, or may still be.
-    private func forget(_ client: Client) {
+    private func resetConnection(_ client: Client) {
         while let expectation = client.waiting.popFirst() {
             switch expectation {
             case .operation(let number): keyWorkload.end([number], as: .unknown)
-            case .streamed(.increment): client.stream.loose += 1
-            case .together(let numbers): keyWorkload.end(numbers, as: .unknown)
+            case .streamed(.increment): client.stream.unconfirmed += 1
+            case .transaction(let numbers): keyWorkload.end(numbers, as: .unknown)
             default: break
             }
         }
         client.bank.connectionIsLost()
-        pubSub.loseListening(client)
-        client.kept.values.removeAll()
-        client.visit = Visit()
+        pubSub.endSubscriptions(client)
+        client.cache.values.removeAll()
+        client.login = LoginState()
         client.watched = nil
         client.link = nil
         client.epoch += 1
     }
 
     /// Makes a client send extra commands now. Their replies are not checked.
-    func interject(_ commands: [[String]], _ client: Client) {
+    func sendExtra(_ commands: [[String]], _ client: Client) {
         guard let link = client.link else { return }
         let bytes = ByteBuffer()
         for words in commands {

@@ -24,20 +24,20 @@ final class ClientDriver: Component, ClientEndpoint {
     }
 
     func buildClients() {
-        for index in 0..<options.clientCount { world.addClient(.worker, isPatient: index % 2 == 0) }
+        for index in 0..<options.clientCount { world.addClient(.worker, waitsForever: index % 2 == 0) }
         // Several clients at different nodes must agree on which keys have expired.
-        for _ in 0..<options.expiryClientCount { world.addClient(.expiry, isPatient: true) }
-        for index in 0..<options.generatorCount { world.addClient(.generator, isPatient: index % 2 == 0) }
-        world.addClient(.operator, isPatient: false)
-        if options.takesSnapshots { world.addClient(.snapshots, isPatient: false) }
-        workloads.scanning.buildScanner()
-        workloads.blocking.buildWorkers()
-        workloads.bank.buildBankers()
-        workloads.pubSub.buildListeners()
-        workloads.caching.buildKeepers()
-        workloads.streaming.buildStreamers()
-        workloads.acl.buildGuests()
-        workloads.mixed.buildJugglers()
+        for _ in 0..<options.expiryClientCount { world.addClient(.expiry, waitsForever: true) }
+        for index in 0..<options.generatorCount { world.addClient(.generator, waitsForever: index % 2 == 0) }
+        world.addClient(.operator, waitsForever: false)
+        if options.takesSnapshots { world.addClient(.snapshots, waitsForever: false) }
+        workloads.scanning.addClients()
+        workloads.blocking.addClients()
+        workloads.bank.addClients()
+        workloads.pubSub.addClients()
+        workloads.caching.addClients()
+        workloads.streaming.addClients()
+        workloads.acl.addClients()
+        workloads.mixed.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {
@@ -48,13 +48,13 @@ final class ClientDriver: Component, ClientEndpoint {
             if client.isRetired { return }
             return connections.connect(client)
         }
-        if case .streamer = client.role { return streamOn(client, link) }
+        if case .streamer = client.role { return continueStream(client, link) }
         if client.waiting.isEmpty {
             if !client.isRetired { sendBatch(client, link) }
         } else if phase == .safety {
             // The client has timed out. The outcome of its pending commands is unknown.
-            note("client \(client.index) gives up on connection \(link.number)")
-            connections.hangUp(client)
+            note("client \(client.index) times out on connection \(link.number)")
+            connections.disconnect(client)
         }
     }
 
@@ -66,7 +66,9 @@ final class ClientDriver: Component, ClientEndpoint {
             return connections.schedule(
                 client, after: client.random.duration(in: .milliseconds(5)...Nanoseconds.milliseconds(60)))
         }
-        let link = network.open([.client(client.index), .server(machine: machine.index, run: machine.run, id: .init(0))])
+        let link = network.open([
+            .client(client.index), .server(machine: machine.index, generation: machine.generation, id: .init(0)),
+        ])
         connectionCount += 1
         client.link = link
         client.connection = connectionCount
@@ -77,7 +79,7 @@ final class ClientDriver: Component, ClientEndpoint {
             // Its replies are sent a few bytes at a time, so connections break and nodes crash in the middle of a reply.
             if options.hasSlowConsumers, client.index % 3 == 0 { (link.capacity, link.delay) = (8, .milliseconds(3)) }
         }
-        if case .listener = client.role { link.use = .listens }
+        if case .subscriber = client.role { link.use = .subscribes }
         note("client \(client.index) connects to node \(machine.id), connection \(link.number)")
         world.post(.clientOpened(link), to: machine)
         sendBatch(client, link)
@@ -87,22 +89,22 @@ final class ClientDriver: Component, ClientEndpoint {
 
     private func sendBatch(_ client: Client, _ link: Link) {
         let buffer = ByteBuffer(capacity: 256)
-        if link.pipes[0].isUnused { sendGreeting(client, buffer) }
+        if link.pipes[0].isUnused { sendSetup(client, buffer) }
         switch client.role {
-        case .worker: workloads.keys.sendWork(client, buffer)
+        case .worker: workloads.keys.sendKeyCommands(client, buffer)
         case .expiry: workloads.expiry.sendExpiry(client, buffer)
-        case .generator: workloads.generated.sendDrawn(client, buffer)
+        case .generator: workloads.generated.sendGenerated(client, buffer)
         case .scanner: workloads.scanning.sendScan(client) { client.send($0, $1, to: buffer) }
-        case .producer: workloads.blocking.sendPuts(client) { client.send($0, $1, to: buffer) }
-        case .consumer: workloads.blocking.sendTakes(client) { client.send($0, $1, to: buffer) }
-        case .banker: workloads.bank.sendBank(client) { client.send($0, $1, to: buffer) }
+        case .producer: workloads.blocking.sendPushes(client) { client.send($0, $1, to: buffer) }
+        case .consumer: workloads.blocking.sendBlockingPops(client) { client.send($0, $1, to: buffer) }
+        case .bank: workloads.bank.sendBank(client) { client.send($0, $1, to: buffer) }
         case .publisher: workloads.pubSub.sendMessages(client) { client.send($0, $1, to: buffer) }
-        case .listener: workloads.pubSub.sendListening(client) { client.send($0, $1, to: buffer) }
-        case .keeper: workloads.caching.sendKept(client) { client.send($0, $1, to: buffer) }
+        case .subscriber: workloads.pubSub.sendSubscriptions(client) { client.send($0, $1, to: buffer) }
+        case .caching: workloads.caching.sendCaching(client) { client.send($0, $1, to: buffer) }
         case .streamer: workloads.streaming.sendStream(client) { client.send($0, $1, to: buffer) }
-        case .warden: workloads.acl.sendUsers(client) { client.send($0, $1, to: buffer) }
-        case .guest: workloads.acl.sendVisit(client) { client.send($0, $1, to: buffer) }
-        case .juggler: workloads.mixed.sendJuggling(client) { client.send($0, $1, to: buffer) }
+        case .aclAdmin: workloads.acl.sendUserChanges(client) { client.send($0, $1, to: buffer) }
+        case .aclUser: workloads.acl.sendAccess(client) { client.send($0, $1, to: buffer) }
+        case .mixed: workloads.mixed.sendMixed(client) { client.send($0, $1, to: buffer) }
         case .operator: clusterOperator.sendTransfer(client, buffer)
         case .auditor:
             workloads.keys.sendKeyAudit(client, buffer)
@@ -113,41 +115,41 @@ final class ClientDriver: Component, ClientEndpoint {
         case .scripted: return connections.sendScripted(client)
         }
         client.sentAt = time
-        client.putsBefore = workloads.blocking.pushCount
+        client.pushesBefore = workloads.blocking.pushCount
         if buffer.isEmpty { return }
         network.transmit(buffer.view.array, on: link, from: 0)
         client.epoch += 1
         if case .streamer = client.role { scheduleStream(client) }
-        if case .juggler = client.role, client.random.chance(1, in: 4) {
+        if case .mixed = client.role, client.random.chance(1, in: 4) {
             // Disconnect while the commands are in progress.
             connections.schedule(
                 client,
                 after: client.random.exponential(mean: Nanoseconds(link.delay.rawValue + options.disk.write.upperBound.rawValue)))
-        } else if let patience = client.patience {
-            connections.schedule(client, after: client.random.duration(in: patience))
+        } else if let replyTimeout = client.replyTimeout {
+            connections.schedule(client, after: client.random.duration(in: replyTimeout))
         }
     }
 
     /// Sends the setup commands that client libraries send on a new connection.
-    private func sendGreeting(_ client: Client, _ buffer: ByteBuffer) {
+    private func sendSetup(_ client: Client, _ buffer: ByteBuffer) {
         if case .scripted = client.role { return }
-        var speaksThree = client.random.chance(1, in: 3)
-        if case .keeper = client.role { speaksThree = true }
-        if speaksThree { client.send(["HELLO", "3"], .setup, to: buffer) }
+        var usesRESP3 = client.random.chance(1, in: 3)
+        if case .caching = client.role { usesRESP3 = true }
+        if usesRESP3 { client.send(["HELLO", "3"], .setup, to: buffer) }
         // A named subscriber gets the messages that it missed when it reconnects, possibly with duplicates.
-        if let name = client.listenerName { client.send(["CLIENT", "SETNAME", name], .setup, to: buffer) }
-        if client.random.chance(1, in: 4), client.link?.use != .listens {
+        if let name = client.subscriberName { client.send(["CLIENT", "SETNAME", name], .setup, to: buffer) }
+        if client.random.chance(1, in: 4), client.link?.use != .subscribes {
             client.send(["CLIENT", "SETNAME", "client\(client.index)"], .setup, to: buffer)
         }
         if case .generator = client.role { client.send(["SELECT", "\(CommandGenerator.databases[0])"], .setup, to: buffer) }
         switch client.role {
         case .scanner: client.send("SELECT \(ScanWorkload.scannedDatabase)", .setup, to: buffer)
-        case .juggler: client.send("SELECT \(MixedWorkload.juggledDatabase)", .setup, to: buffer)
-        case .producer, .banker, .publisher, .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
+        case .mixed: client.send("SELECT \(MixedWorkload.database)", .setup, to: buffer)
+        case .producer, .bank, .publisher, .streamer: client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
         case .consumer:
             client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
             workloads.blocking.sendGroups { client.send($0, $1, to: buffer) }
-        case .keeper:
+        case .caching:
             client.send("SELECT \(World.sharedDatabase)", .setup, to: buffer)
             workloads.caching.sendTracking(client) { client.send($0, $1, to: buffer) }
         default: break
@@ -167,40 +169,40 @@ final class ClientDriver: Component, ClientEndpoint {
             case .reply(let reply): try take(reply, client)
             case .incomplete: return
             case .malformed(let reason):
-                throw Violation(.reply, "client \(client.index) reads something that is not a reply: \(reason)")
+                throw Violation(.reply, "client \(client.index) reads a malformed reply: \(reason)")
             }
         }
     }
 
     private func take(_ reply: Reply, _ client: Client) throws(Violation) {
-        if options.planted == .swapReplies, client.heldReply == nil, client.waiting.count > 1, world.sabotageNow() {
+        if options.planted == .swapReplies, client.heldReply == nil, client.waiting.count > 1, world.triggersPlantedBug() {
             client.heldReply = reply
             return
         }
-        if options.planted == .loseReply, client.waiting.count == 1, world.sabotageNow() { return }
-        if case .listener = client.role, try workloads.pubSub.takeMessage(reply, client) { return }
-        if case .keeper = client.role, workloads.caching.takeInvalidation(reply, client) { return }
+        if options.planted == .loseReply, client.waiting.count == 1, world.triggersPlantedBug() { return }
+        if case .subscriber = client.role, try workloads.pubSub.takeMessage(reply, client) { return }
+        if case .caching = client.role, workloads.caching.takeInvalidation(reply, client) { return }
         try match(reply, client)
         if let held = client.heldReply {
             client.heldReply = nil
             try match(held, client)
         }
         if client.waiting.isEmpty && client.link != nil {
-            try checkers.budgets.judgeWaiting(of: client)
+            try checkers.budgets.checkReplyLatency(of: client)
             answered(client)
         }
     }
 
     private func match(_ reply: Reply, _ client: Client) throws(Violation) {
         guard let expectation = client.waiting.popFirst() else {
-            throw Violation(.reply, "client \(client.index) gets a reply that it did not ask for: \(reply)")
+            throw Violation(.reply, "client \(client.index) gets a reply without a request: \(reply)")
         }
         // While a script waits for seconds on a quorum to let it continue, its node answers BUSY even to commands that need no
         // leader, as Redis does.
         var isBusy: Bool { options.hasScripts && reply.isError("BUSY a script is running") }
         switch expectation {
         case .echo where isBusy, .pong where isBusy: break
-        case .setup where isBusy: connections.hangUp(client)
+        case .setup where isBusy: connections.disconnect(client)
         case .operation(let number): try takeOperation(number, reply, client)
         case .echo(let token):
             if reply != .bulk(token) {
@@ -208,20 +210,22 @@ final class ClientDriver: Component, ClientEndpoint {
             }
         case .setup:
             // CLIENT TRACKING needs a confirmed login, which needs a leader (docs/internals/access.md).
-            if case .keeper = client.role, world.isRefusal(reply) { return connections.hangUp(client) }
-            if case .juggler = client.role, world.isRefusal(reply) { return connections.hangUp(client) }
-            if case .error = reply { throw Violation(.reply, "client \(client.index) is greeted with \(reply)") }
+            if case .caching = client.role, world.isRefusal(reply) { return connections.disconnect(client) }
+            if case .mixed = client.role, world.isRefusal(reply) { return connections.disconnect(client) }
+            if case .error = reply {
+                throw Violation(.reply, "a setup command of client \(client.index) is answered with \(reply)")
+            }
         case .expirySet(let number): try workloads.expiry.takeExpirySet(number, reply)
         case .expiryGet(let number, let sentAt): try workloads.expiry.takeExpiryGet(number, reply, sentAt: sentAt, client)
         case .lifetime(let number, let sentAt, let elections):
-            try workloads.expiry.takeLifetime(number, reply, sentAt: sentAt, elections: elections)
-        case .drawn(let words): try workloads.generated.noteDrawn(reply, words)
-        case .drawnTogether(let count):
+            try workloads.expiry.takePTTL(number, reply, sentAt: sentAt, elections: elections)
+        case .generated(let words): try workloads.generated.checkGeneratedReply(reply, words)
+        case .generatedTransaction(let count):
             if world.isRefusal(reply) { return }
             guard case .array(let replies) = reply, replies.count == count else {
-                throw Violation(.transaction, "a transaction of \(count) drawn commands is answered with \(reply)")
+                throw Violation(.transaction, "a transaction of \(count) generated commands is answered with \(reply)")
             }
-            for reply in replies { try workloads.generated.noteDrawn(reply, [Array("EXEC".utf8)]) }
+            for reply in replies { try workloads.generated.checkGeneratedReply(reply, [Array("EXEC".utf8)]) }
         case .selfCheck:
             if case .error(let text) = reply, String(decoding: text, as: UTF8.self).hasSuffix(SimulatedDisk.readError) { return }
             // The node has detected a corruption that the simulator injected.
@@ -231,14 +235,14 @@ final class ClientDriver: Component, ClientEndpoint {
             {
                 return
             }
-            let isRotten =
-                reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasRottenStateFile)
+            let isCorrupt =
+                reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasCorruptStateFile)
             if reply != .ok && !world.isRefusal(reply) && !reply.isError("ERR another ") && !reply.isError("ERR a state file ")
-                && !isRotten && !reply.isError("ERR Error trying to save the state")
+                && !isCorrupt && !reply.isError("ERR Error trying to save the state")
             {
                 // An error means that the node found a mismatch. Any other reply belongs to a different command.
                 guard case .error = reply else { throw Violation(.reply, "DEBUG RELOAD is answered with \(reply)") }
-                throw Violation(.stateDigest, "a node's log gives another state than it has: \(reply)")
+                throw Violation(.stateDigest, "replaying a node's log gives a different state: \(reply)")
             }
             if reply == .ok, let machine = client.link?.machines[1] { try checkers.state.readStateFile(of: machines[machine]) }
         case .scanAdded, .scanRemoved, .scanPage:
@@ -247,27 +251,28 @@ final class ClientDriver: Component, ClientEndpoint {
             if reply != .ok && reply != .simple(Array("QUEUED".utf8)) && !world.isRefusal(reply) {
                 throw Violation(.reply, "a command of a transaction is answered with \(reply)")
             }
-        case .together(let numbers):
+        case .transaction(let numbers):
             if world.isRefusal(reply) { return workloads.keys.end(numbers, as: .refused) }
             guard case .array(let replies) = reply, replies.count == numbers.count else {
                 throw Violation(.transaction, "a transaction of \(numbers.count) commands is answered with \(reply)")
             }
             for (number, reply) in zip(numbers, replies) { try takeOperation(number, reply, client) }
-        case .puts(let numbers, let areNone): try workloads.blocking.takePuts(numbers, areNone: areNone, reply)
-        case .take(let milliseconds, let sentAt, _): try workloads.blocking.takeTaken(milliseconds, sentAt: sentAt, reply)
+        case .pushes(let numbers, let arePoppedAtOnce):
+            try workloads.blocking.takePushReply(numbers, arePoppedAtOnce: arePoppedAtOnce, reply)
+        case .take(let milliseconds, let sentAt, _): try workloads.blocking.takePopReply(milliseconds, sentAt: sentAt, reply)
         case .bank(let step): try workloads.bank.takeBank(step, reply, client)
         case .published(let number): try workloads.pubSub.takePublished(number, reply)
         case .pong(let token):
             if reply != .bulk(token) && reply != .array([.text("pong"), .bulk(token)]) {
                 throw Violation(.reply, "PING is answered with \(reply)")
             }
-        case .kept(let step): try workloads.caching.takeKept(step, reply, client)
+        case .caching(let step): try workloads.caching.takeCaching(step, reply, client)
         case .streamed(let step): try workloads.streaming.takeStreamed(step, reply, client)
         case .user(let step): try workloads.acl.takeUser(step, reply, client)
-        case .juggling(let step): try workloads.mixed.takeJuggling(step, reply, client)
-        case .end: throw Violation(.reply, "client \(client.index) gets \(reply) behind the reply to QUIT")
+        case .mixed(let step): try workloads.mixed.takeMixed(step, reply, client)
+        case .end: throw Violation(.reply, "client \(client.index) gets \(reply) after the reply to QUIT")
         case .snapshot: try checkers.snapshots.takeSnapshotReply(reply, client)
-        case .scripted: client.heard.append(reply)
+        case .scripted: client.unshownReplies.append(reply)
         case .any, .planted: break
         }
     }
@@ -275,7 +280,7 @@ final class ClientDriver: Component, ClientEndpoint {
     private func takeOperation(_ number: Int, _ reply: Reply, _ client: Client) throws(Violation) {
         if world.isRefusal(reply) { return workloads.keys.end([number], as: .refused) }
         try workloads.keys.recordReply(number, reply, client)
-        try triggers.strikeAtReply()
+        try triggers.noticeReply()
     }
 
     /// Schedules the client's next batch once all its commands have replies.
@@ -292,18 +297,18 @@ final class ClientDriver: Component, ClientEndpoint {
         case .expiry: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
         case .scanner: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
         case .generator, .producer: connections.schedule(client, after: client.random.exponential(mean: options.thinkTime))
-        case .banker, .publisher, .keeper:
+        case .bank, .publisher, .caching:
             // Keep these clients slow: everything that they store makes every digest more expensive.
             connections.schedule(client, after: client.random.exponential(mean: max(options.thinkTime, .milliseconds(50))))
-        case .guest:
-            if client.random.chance(1, in: 12) { connections.hangUp(client) }
+        case .aclUser:
+            if client.random.chance(1, in: 12) { connections.disconnect(client) }
             connections.schedule(client, after: client.random.exponential(mean: .milliseconds(25)))
-        case .listener, .warden: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
-        case .consumer, .juggler: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
-        case .operator: connections.hangUp(client)
+        case .subscriber, .aclAdmin: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(150)))
+        case .consumer, .mixed: connections.schedule(client, after: client.random.exponential(mean: .milliseconds(15)))
+        case .operator: connections.disconnect(client)
         case .snapshots:
             // Usually reconnect, so that another node takes the next snapshot.
-            if client.random.chance(2, in: 3) { connections.hangUp(client) }
+            if client.random.chance(2, in: 3) { connections.disconnect(client) }
             connections.schedule(client, after: client.random.exponential(mean: options.snapshotInterval))
         case .auditor, .lastSnapshot: client.isRetired = true
         case .scripted, .streamer: break
@@ -314,9 +319,9 @@ final class ClientDriver: Component, ClientEndpoint {
     private func mayRetire(_ client: Client) -> Bool {
         switch client.role {
         case .producer: clients.allSatisfy { if case .consumer = $0.role { $0.isRetired } else { true } }
-        case .banker: client.bank.isIdle
+        case .bank: client.bank.isIdle
         // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
-        case .listener: client.listenerName == nil || !client.listening.isEmpty
+        case .subscriber: client.subscriberName == nil || !client.subscriptions.isEmpty
         default: true
         }
     }
@@ -324,16 +329,16 @@ final class ClientDriver: Component, ClientEndpoint {
     // MARK: streaming clients
 
     /// Handles a streaming client's timer: sends the next commands even if earlier ones have no reply yet.
-    private func streamOn(_ client: Client, _ link: Link) {
+    private func continueStream(_ client: Client, _ link: Link) {
         if client.isRetired { return }
         if phase != .safety {
             // After the healing it waits for replies like other clients, so that the liveness check applies to it.
             if client.waiting.isEmpty { sendBatch(client, link) } else { scheduleStream(client) }
-        } else if client.waiting.count < options.streamAhead {
+        } else if client.waiting.count < options.streamDepth {
             sendBatch(client, link)
-        } else if time - client.sentAt > options.patience.upperBound {
-            note("client \(client.index) gives up on connection \(link.number)")
-            connections.hangUp(client)
+        } else if time - client.sentAt > options.replyTimeout.upperBound {
+            note("client \(client.index) times out on connection \(link.number)")
+            connections.disconnect(client)
         } else {
             scheduleStream(client)
         }

@@ -79,7 +79,7 @@ package final class DrawnCommands {
         reply.withView { reader.append($0) }
         switch reader.next() {
         case .reply: return reader.unread == 0 ? nil : "\(reader.unread) bytes follow the reply"
-        case .incomplete: return "the reply is cut"
+        case .incomplete: return "the reply is incomplete"
         case .malformed(let reason): return reason
         }
     }

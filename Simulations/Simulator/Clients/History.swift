@@ -75,7 +75,7 @@ package struct History: Sendable {
     /// Notes how a command ended.
     package mutating func end(_ number: Int, _ outcome: Operation.Outcome, at time: Instant) {
         check(operations[number].outcome == .pending, "a command ends once")
-        check(outcome != .pending, "an end is an end")
+        check(outcome != .pending, "a command ends with a final outcome")
         events += 1
         operations[number].outcome = outcome
         operations[number].answeredAt = time

@@ -83,7 +83,7 @@ struct KeySpace {
             return (key, .append(value + [UInt8(ascii: ";")]))
         case .queue: return (key, drawQueue(&random, value))
         case .list, .hash, .set, .sortedSet:
-            if random.chance(1, in: 24) { return (key, drawStranger(&random, value)) }
+            if random.chance(1, in: 24) { return (key, drawOtherType(&random, value)) }
             return (key, drawCollection(uses[key], &random, value))
         }
     }
@@ -117,7 +117,7 @@ struct KeySpace {
     }
 
     /// A string or generic command on a collection, which may fail with WRONGTYPE or delete the key.
-    private func drawStranger(_ random: inout RandomGenerator, _ value: [UInt8]) -> KeyCommand {
+    private func drawOtherType(_ random: inout RandomGenerator, _ value: [UInt8]) -> KeyCommand {
         random.choice(of: [.get, .append(value), .increment(1), .type, .exists, .delete, .getAndDelete])
     }
 

@@ -74,7 +74,9 @@ struct ReplyReader {
             let size = Int(count)
             if view.count - offset < size + 2 { return .incomplete }
             let bytes = view.slice(offset, size).array
-            if view[offset + size] != 0x0D || view[offset + size + 1] != 0x0A { return .malformed("a bulk string is not closed") }
+            if view[offset + size] != 0x0D || view[offset + size + 1] != 0x0A {
+                return .malformed("a bulk string does not end with CRLF")
+            }
             offset += size + 2
             return .reply(.bulk(bytes))
         }

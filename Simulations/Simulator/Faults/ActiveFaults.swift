@@ -1,8 +1,8 @@
 import Base
 import Consensus
 
-/// A period in which every new leader fails soon after its election (`FaultKind.huntLeaders`).
-struct Hunt {
+/// A period in which every new leader fails soon after its election (`FaultKind.failEachLeader`).
+struct LeaderChurn {
     var until: Instant
     /// The longest time that a leader survives.
     var grace: Nanoseconds
@@ -14,19 +14,19 @@ struct Hunt {
 /// others.
 final class ActiveFaults: Component {
     var armed = ArmedFaults()
-    var hunt: Hunt?
-    var plot: Plot?
-    /// The deposed leader of `FaultKind.exileLeader` and the members that it knows. It stays down until it forms a quorum with
+    var leaderChurn: LeaderChurn?
+    var scenario: FaultScenario?
+    /// The deposed leader of `FaultKind.deposeLeader` and the members that it knows. It stays down until it forms a quorum with
     /// newer members, or for three seconds.
-    var exile: (machine: Machine, known: [NodeID])?
-    var calm: Calm?
+    var deposedLeader: (machine: Machine, known: [NodeID])?
+    var livenessPhase: LivenessPhase?
 
     /// Whether a fault may strike now. Scripted scenarios and liveness phases must not be disturbed.
-    var maySpring: Bool { phase == .safety && plot == nil && calm == nil }
+    var mayInjectFault: Bool { phase == .safety && scenario == nil && livenessPhase == nil }
 
     /// Disks corrupt files and delay or fail reads only while faults are being injected.
     func setDiskFaults(_ disk: SimulatedDisk) {
-        let mayFail = phase == .safety && calm == nil
+        let mayFail = phase == .safety && livenessPhase == nil
         disk.losesFilesOneIn = mayFail ? options.filesLostOneIn : 0
         disk.speed.lateReadsOneIn = mayFail ? options.disk.lateReadsOneIn : 0
         disk.speed.failedReadsOneIn = mayFail ? options.disk.failedReadsOneIn : 0

@@ -9,7 +9,7 @@ struct ArmedFaults {
         case candidacy
         /// A membership change or a state file transfer is half done: a minority goes down.
         case halfDoneChange
-        /// A node logs something: a random fault strikes (`RunOptions.lurksOneIn`).
+        /// A node logs something: a random fault strikes (`RunOptions.logTriggeredOneIn`).
         case logLine
     }
 

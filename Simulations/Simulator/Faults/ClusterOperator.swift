@@ -20,8 +20,8 @@ final class ClusterOperator: Component {
             client.send(command, .any, to: buffer)
             return
         }
-        if let heir = operatorPlan.takeTarget() {
-            client.send(["KV.TRANSFER-LEADER", "\(heir)"], .any, to: buffer)
+        if let target = operatorPlan.takeTarget() {
+            client.send(["KV.TRANSFER-LEADER", "\(target)"], .any, to: buffer)
         } else if client.random.chance(1, in: 2) {
             client.send(["KV.TRANSFER-LEADER"], .any, to: buffer)
         } else {
@@ -32,15 +32,15 @@ final class ClusterOperator: Component {
     /// - Parameter atOnce: the operator does not wait for the reply to its previous request.
     func askForTransfer(atOnce: Bool = false) {
         guard let client = clients.first(where: { if case .operator = $0.role { true } else { false } }) else { return }
-        if atOnce { connections.hangUp(client) }
+        if atOnce { connections.disconnect(client) }
         if client.link == nil && !client.isConnecting {
-            connections.connect(client, to: (world.leader() ?? world.anyUp())?.index)
+            connections.connect(client, to: (world.leader() ?? world.drawRunningMachine())?.index)
         }
     }
 
     /// Transfers leadership repeatedly. A node that lags while leadership moves away and back sees the same leader in a new term,
     /// and sends stale responses.
-    func relayLeadership() {
+    func repeatTransfers() {
         var others = machines.filter { $0.isUp && $0 !== world.leader() }
         world.faultRandom.permute(&others)
         operatorPlan.plan(transfers: 1 + world.faultRandom.index(below: 5))
@@ -62,12 +62,12 @@ final class ClusterOperator: Component {
             let client = clients.first(where: { if case .operator = $0.role { true } else { false } }),
             client.link == nil && !client.isConnecting
         else { return }
-        let members = membershipTracker.membership.configuration.members.filter { $0 != activeFaults.exile?.machine.id }
+        let members = membershipTracker.membership.configuration.members.filter { $0 != activeFaults.deposedLeader?.machine.id }
         if members.isEmpty { return }
-        let isRoom = machines.count < options.machinesMax && members.count < 7
-        // While a deposed leader is down (`FaultKind.exileLeader`), replace the members that it knows.
-        let old = members.filter { activeFaults.exile?.known.contains($0) ?? false }
-        if isRoom && (members.count == 1 || old == members || world.faultRandom.chance(1, in: 2)) {
+        let canAdd = machines.count < options.machinesMax && members.count < 7
+        // While a deposed leader is down (`FaultKind.deposeLeader`), replace the members that it knows.
+        let old = members.filter { activeFaults.deposedLeader?.known.contains($0) ?? false }
+        if canAdd && (members.count == 1 || old == members || world.faultRandom.chance(1, in: 2)) {
             operatorPlan.plan(memberCommand: [
                 "KV.MEMBER", "ADD",
                 "machine\(max(membershipTracker.membership.configuration.newestID.rawValue, UInt32(options.nodeCount)) + 1):7100",
@@ -82,16 +82,18 @@ final class ClusterOperator: Component {
 
     /// Asks a new leader for a change before it has committed anything. Uses an existing connection, because a new one would wait
     /// for its login to be confirmed.
-    func rushChange(at machine: Machine) {
-        guard options.rushesChanges, activeFaults.maySpring, activeFaults.exile == nil, world.faultRandom.chance(1, in: 3) else {
+    func changeMembersAtElection(at machine: Machine) {
+        guard options.changesMembersAtElection, activeFaults.mayInjectFault, activeFaults.deposedLeader == nil,
+            world.faultRandom.chance(1, in: 3)
+        else {
             return
         }
         let words = [
             "KV.MEMBER", "REMOVE", "\(world.faultRandom.choice(of: membershipTracker.membership.configuration.members))",
         ]
-        if let client = world.workers(at: machine).first(where: \.waiting.isEmpty) { connections.interject([words], client) }
+        if let client = world.workers(at: machine).first(where: \.waiting.isEmpty) { connections.sendExtra([words], client) }
     }
 
     /// Requests the next transfer of a series, if there is one.
-    func continueTransfers() { if activeFaults.maySpring, operatorPlan.takeTransfer() { askForTransfer(atOnce: true) } }
+    func continueTransfers() { if activeFaults.mayInjectFault, operatorPlan.takeTransfer() { askForTransfer(atOnce: true) } }
 }

@@ -14,75 +14,76 @@ final class CrashInjector: Component {
     }
 
     /// Crashes a machine and schedules its restart. Arguments that are nil are drawn at random.
-    func strike(
+    func crashAndRestart(
         _ machine: Machine, mode: SimulatedDisk.CrashMode? = nil, losesPower: Bool? = nil, restartAfter: Nanoseconds? = nil
     ) throws(Violation) {
         guard machine.isUp else { return }
         let drawnMode = world.faultRandom.chance(1, in: 3) ? SimulatedDisk.CrashMode.lost : .any
         let drawnPower = world.faultRandom.chance(1, in: 2)
         try crash(machine, mode: mode ?? drawnMode, losesPower: losesPower ?? drawnPower)
-        spoil(machine)
+        corruptDisk(machine)
         let isSoon = machine.startsToFail > 0 || machine.startsSoon
         machine.startsSoon = false
         world.scheduleRestart(
-            machine, after: restartAfter ?? (isSoon ? .milliseconds(world.faultRandom.next(below: 30)) : world.faultSpan()))
+            machine,
+            after: restartAfter ?? (isSoon ? .milliseconds(world.faultRandom.next(below: 30)) : world.drawFaultDuration()))
     }
 
     /// Silently corrupts the disk of a machine that is down. Unrecoverable damage is limited to a minority.
-    private func spoil(_ machine: Machine) {
+    private func corruptDisk(_ machine: Machine) {
         // A new cluster starts only once all its members have met.
-        let hasBegun = machines.allSatisfy { $0.hasLog || $0.hasForgotten }
-        guard options.disksRot, hasBegun, world.faultRandom.chance(1, in: 4) else { return }
-        if world.faultRandom.chance(1, in: 2), !machine.hasRottenStateFile,
+        let hasBegun = machines.allSatisfy { $0.hasLog || $0.hasLostData }
+        guard options.corruptsDisks, hasBegun, world.faultRandom.chance(1, in: 4) else { return }
+        if world.faultRandom.chance(1, in: 2), !machine.hasCorruptStateFile,
             machine.disk.stateFiles.count > 1, machine.disk.lost.isEmpty,
             // A node discards log that it cannot read, including the log after its older state file.
             options.disk.failedReadsOneIn == 0
                 || StateFileFormat.stateFile(machine.disk.stateFiles[0])?.index ?? .zero >= machine.seen.baseIndex,
-            let place = machine.disk.rotStateFile()
+            let place = machine.disk.corruptStateFile()
         {
             // The node can recover from another state file and the log after it.
-            note("the disk of node \(machine.id) rots: \(place)")
-            machine.hasRottenStateFile = true
+            note("the disk of node \(machine.id) is corrupted: \(place)")
+            machine.hasCorruptStateFile = true
             return
         }
-        guard mayLose(machine), let place = machine.disk.rot(sparing: 4) else { return }
-        note("the disk of node \(machine.id) rots: \(place)")
-        machine.isSpoiled = true
+        guard isMinorityLoss(machine), let place = machine.disk.flipBit(sparing: 4) else { return }
+        note("the disk of node \(machine.id) is corrupted: \(place)")
+        machine.isDiskDamaged = true
     }
 
     /// Cuts a machine's power and drops its peer data in flight. If `span` is nil, it stays down.
-    func sever(_ machine: Machine, restartAfter span: Nanoseconds?) throws(Violation) {
+    func powerOffAndDropData(_ machine: Machine, restartAfter span: Nanoseconds?) throws(Violation) {
         guard machine.isUp else { return }
-        network.cutOff(machine.index)
+        network.dropPeerConnections(machine.index)
         try crash(machine, mode: .any, losesPower: true)
         if let span { world.scheduleRestart(machine, after: span) }
     }
 
     /// Whether the machines with data loss would still be a minority with this one.
-    func mayLose(_ victim: Machine) -> Bool {
-        let others = machines.count { $0 !== victim && ($0.isSpoiled || $0.hasForgotten || $0.lacksVote) }
+    func isMinorityLoss(_ victim: Machine) -> Bool {
+        let others = machines.count { $0 !== victim && ($0.isDiskDamaged || $0.hasLostData || $0.lacksVote) }
         return others < (machines.count - 1) / 2
     }
 
     /// Crashes the process, or the whole machine if `losesPower` is set.
     func crash(_ machine: Machine, mode: SimulatedDisk.CrashMode, losesPower: Bool) throws(Violation) {
         guard machine.isUp else { return }
-        note("node \(machine.id) crashes\(losesPower ? " with its machine" : "")")
+        note("node \(machine.id) crashes\(losesPower ? " and loses power" : "")")
         world.statistics.crashes += 1
         if let node = machine.node {
             world.statistics.stateFiles += node.stateFilesWritten
             world.statistics.installs += node.stateFilesInstalled
         }
-        blocking.noteEndOfRun(machine)
+        blocking.noteEndOfIncarnation(machine)
         machine.node = nil
         machine.digestCache = nil
-        machine.trap = nil
-        machine.run += 1
+        machine.crashPoint = nil
+        machine.generation += 1
         machine.effects.removeAll()
         machine.inbox.removeAll()
         if losesPower {
             // An incarnation that has sent nothing yet has made no promise about what it read from the page cache.
-            if !machine.disk.unsynced.isEmpty, !machine.inside.hasSpoken { machine.inside.durable = (.zero, .zero) }
+            if !machine.disk.unsynced.isEmpty, !machine.whiteBox.hasSentToPeers { machine.whiteBox.durable = (.zero, .zero) }
             machine.disk.dropCache()
         } else if options.cachesWrites, machine.random.chance(1, in: 2) {
             machine.disk.leaveWriteInCache()

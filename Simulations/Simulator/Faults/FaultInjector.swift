@@ -38,23 +38,26 @@ final class FaultInjector: Component {
     }
 
     /// Injects the next fault and schedules the one after it.
-    func strikeNext() throws(Violation) {
+    func injectNext() throws(Violation) {
         guard phase == .safety else { return }
         world.queue.schedule(.fault, at: time + world.faultRandom.exponential(mean: options.faultInterval))
         // Other faults would disturb a scripted scenario or a liveness phase.
-        if !activeFaults.maySpring { return }
-        if options.lurksOneIn > 0, !activeFaults.armed.isArmed(.logLine), world.faultRandom.chance(1, in: options.lurksOneIn) {
+        if !activeFaults.mayInjectFault { return }
+        if options.logTriggeredOneIn > 0, !activeFaults.armed.isArmed(.logLine),
+            world.faultRandom.chance(1, in: options.logTriggeredOneIn)
+        {
             activeFaults.armed.arm(.logLine)
             return
         }
-        try strikeDrawn()
+        try injectRandom()
     }
 
     /// Injects one random fault, and any that coincide with it.
-    func strikeDrawn() throws(Violation) {
+    func injectRandom() throws(Violation) {
         repeat {
             try inject(drawFault())
-        } while activeFaults.maySpring && options.coincidesOneIn > 0 && world.faultRandom.chance(1, in: options.coincidesOneIn)
+        } while activeFaults.mayInjectFault && options.coincidesOneIn > 0
+            && world.faultRandom.chance(1, in: options.coincidesOneIn)
     }
 
     private func drawFault() -> FaultKind {
@@ -71,87 +74,88 @@ final class FaultInjector: Component {
         world.statistics.faults += 1
         note("fault: \(kind.rawValue)")
         switch kind {
-        case .crashNode, .crashLeader, .crashAll, .crashAfterReply, .huntLeaders, .restartLoop, .orderlyRestart:
-            try strikeNodes(kind)
-        case .figure8, .doubleVote, .olderDisk, .lostTail, .forgottenCopy: try scriptedFaults.beginScenario(kind)
-        case .emptyDisk: if let machine = world.anyUp() { try scriptedFaults.emptyDisk(of: machine) }
-        case .splitGroups, .isolateNode, .isolateLeader, .oneWay, .bridge: divide(kind)
+        case .crashNode, .crashLeader, .crashAll, .crashAfterReply, .failEachLeader, .restartLoop, .orderlyRestart:
+            try injectNodeFault(kind)
+        case .figure8, .doubleVote, .olderDisk, .lostTail, .lostCopy: try scriptedFaults.beginScenario(kind)
+        case .emptyDisk: if let machine = world.drawRunningMachine() { try scriptedFaults.emptyDisk(of: machine) }
+        case .splitGroups, .isolateNode, .isolateLeader, .oneWay, .bridge: injectPartition(kind)
         case .resetLink, .resetNode, .resetClients: resetSome(kind)
-        case .pauseNode: if let machine = world.anyUp() { pause(machine) }
-        case .pauseLeader: if let machine = world.leader() ?? world.anyUp() { pause(machine) }
+        case .pauseNode: if let machine = world.drawRunningMachine() { pause(machine) }
+        case .pauseLeader: if let machine = world.leader() ?? world.drawRunningMachine() { pause(machine) }
         case .wallJump, .drift: disturbClock(kind)
         case .slowDisk:
             let machine = world.faultRandom.choice(of: machines)
             machine.disk.slowness = world.faultRandom.choice(of: [3, 20, 100])
-            world.queue.schedule(.diskRecovers(machine: machine.index), at: time + world.faultSpan())
+            world.queue.schedule(.diskRecovers(machine: machine.index), at: time + world.drawFaultDuration())
         case .fullDisk:
             let machine = world.faultRandom.choice(of: machines)
             let full = machines.count { $0.disk.capacity != .max && $0 !== machine }
             // Usually keep full disks a minority, because the cluster refuses writes while too many are full.
             if full >= (machines.count - 1) / 2 && !world.faultRandom.chance(1, in: 3) { return }
             machine.disk.capacity = machine.disk.usedBytes
-            world.queue.schedule(.diskHasRoom(machine: machine.index), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+            world.queue.schedule(
+                .diskSpaceFreed(machine: machine.index), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
         case .slowNetwork:
             network.slowness = world.faultRandom.choice(of: [3, 20])
-            world.queue.schedule(.networkRecovers, at: time + world.faultSpan())
+            world.queue.schedule(.networkRecovers, at: time + world.drawFaultDuration())
         case .changeMembers: clusterOperator.changeMembers()
         case .corruptReplica: divergence.corruptReplica()
         case .stallDisk: stall([world.faultRandom.choice(of: machines)])
         case .resetAtRead: activeFaults.armed.armReset(afterLogReads: 1 + world.faultRandom.index(below: 4))
         case .stallAllDisks: stall(machines)
         case .slowLink, .cutLink: disturbLink(kind)
-        case .crashBetweenEffects, .crashAtDiskOperation: setTrap(kind)
-        case .strandLeader:
+        case .crashBetweenEffects, .crashAtDiskOperation: setCrashPoint(kind)
+        case .divergeLeader:
             if options.changesMembers {
                 activeFaults.armed.arm(.uncommittedChange)
             } else if let machine = world.leader() {
-                triggers.strand(machine)
+                triggers.isolateToDiverge(machine)
             }
-        case .exileLeader: exileLeader()
-        case .strandCandidate:
+        case .deposeLeader: deposeLeader()
+        case .isolateCandidate:
             activeFaults.armed.arm(.candidacy)
             clusterOperator.askForTransfer()
-        case .bareMajority:
-            if world.faultRandom.chance(2, in: 3) { activeFaults.armed.arm(.halfDoneChange) } else { try liveness.beginCalm() }
-        case .tearWrite: world.faultRandom.choice(of: machines).trap = .longWrite
+        case .bareQuorum:
+            if world.faultRandom.chance(2, in: 3) { activeFaults.armed.arm(.halfDoneChange) } else { try liveness.beginPhase() }
+        case .tearWrite: world.faultRandom.choice(of: machines).crashPoint = .longWrite
         case .transferLeadership: clusterOperator.askForTransfer()
-        case .relayLeadership: clusterOperator.relayLeadership()
+        case .repeatTransfers: clusterOperator.repeatTransfers()
         case .slowReader:
             let client = world.faultRandom.choice(of: clients)
             // Skip named subscribers: messages that were sent but not read are not resent after a reconnect.
-            guard let link = client.link, client.listenerName == nil else { return }
+            guard let link = client.link, client.subscriberName == nil else { return }
             link.pipes[1].isHeld = true
-            world.queue.schedule(.readerRecovers(link: link.number), at: time + world.faultSpan())
+            world.queue.schedule(.readerRecovers(link: link.number), at: time + world.drawFaultDuration())
         }
     }
 
-    private func strikeNodes(_ kind: FaultKind) throws(Violation) {
+    private func injectNodeFault(_ kind: FaultKind) throws(Violation) {
         switch kind {
-        case .crashNode: if let machine = world.anyUp() { try crashes.strike(machine) }
-        case .crashLeader: if let machine = world.leader() ?? world.anyUp() { try crashes.strike(machine) }
+        case .crashNode: if let machine = world.drawRunningMachine() { try crashes.crashAndRestart(machine) }
+        case .crashLeader: if let machine = world.leader() ?? world.drawRunningMachine() { try crashes.crashAndRestart(machine) }
         case .crashAll:
             let mode = world.faultRandom.chance(1, in: 2) ? SimulatedDisk.CrashMode.any : .lost
-            for machine in machines where machine.isUp { try crashes.strike(machine, mode: mode, losesPower: true) }
+            for machine in machines where machine.isUp { try crashes.crashAndRestart(machine, mode: mode, losesPower: true) }
         case .crashAfterReply: activeFaults.armed.arm(.reply)
-        case .huntLeaders:
-            let span = Nanoseconds(world.faultSpan().rawValue * 4 + 500_000_000)
+        case .failEachLeader:
+            let span = Nanoseconds(world.drawFaultDuration().rawValue * 4 + 500_000_000)
             let grace = Nanoseconds(options.delay.upperBound.rawValue * world.faultRandom.choice(of: [1, 3, 10, 50]))
-            activeFaults.hunt = Hunt(
+            activeFaults.leaderChurn = LeaderChurn(
                 until: time + span, grace: grace, isolates: options.coincidesOneIn > 0 && world.faultRandom.chance(1, in: 2))
         case .restartLoop:
-            if let machine = world.anyUp() {
+            if let machine = world.drawRunningMachine() {
                 machine.startsToFail = 1 + world.faultRandom.index(below: 6)
-                try crashes.strike(machine)
+                try crashes.crashAndRestart(machine)
             }
         default:
-            if let machine = world.anyUp(), !machine.isStopping {
+            if let machine = world.drawRunningMachine(), !machine.isStopping {
                 machine.isStopping = true
                 world.post(.shutdown, to: machine)
             }
         }
     }
 
-    private func divide(_ kind: FaultKind) {
+    private func injectPartition(_ kind: FaultKind) {
         let count = machines.count
         var fresh = [[Bool]](repeating: [Bool](repeating: false, count: count), count: count)
         let one = kind == .isolateLeader ? (world.leader() ?? machines[0]).index : world.faultRandom.index(below: count)
@@ -165,9 +169,9 @@ final class FaultInjector: Component {
                 fresh[other][one] = true
             }
         case .oneWay:
-            let isDeaf = world.faultRandom.chance(1, in: 2)
+            let blocksInput = world.faultRandom.chance(1, in: 2)
             for other in 0..<count where other != one {
-                if isDeaf { fresh[other][one] = true } else { fresh[one][other] = true }
+                if blocksInput { fresh[other][one] = true } else { fresh[one][other] = true }
             }
         default:
             var ring = Array(0..<count)
@@ -180,10 +184,10 @@ final class FaultInjector: Component {
                 }
             }
         }
-        activeFaults.plot = nil
+        activeFaults.scenario = nil
         network.partition.replace(with: fresh)
         world.queue.schedule(
-            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
         network.breakSomeBlocked()
         network.rescheduleArrivals()
     }
@@ -201,15 +205,15 @@ final class FaultInjector: Component {
     }
 
     private func pause(_ machine: Machine) {
-        machine.pausedUntil = max(machine.pausedUntil, time + world.faultSpan())
+        machine.pausedUntil = max(machine.pausedUntil, time + world.drawFaultDuration())
     }
 
     /// From 0.1 ms to 3.3 s, each order of magnitude as often as any other.
-    private func drawLateness() -> Nanoseconds { .microseconds(100 << world.faultRandom.next(below: 16)) }
+    private func drawExtraDelay() -> Nanoseconds { .microseconds(100 << world.faultRandom.next(below: 16)) }
 
     private func stall(_ victims: [Machine]) {
-        let stall = drawLateness()
-        let until = time + world.faultSpan() + Nanoseconds(min(stall.rawValue * 8, 3_000_000_000))
+        let stall = drawExtraDelay()
+        let until = time + world.drawFaultDuration() + Nanoseconds(min(stall.rawValue * 8, 3_000_000_000))
         for machine in victims {
             note("node \(machine.id) has a disk that stalls for \(stall.rawValue / 1000) µs")
             machine.disk.stall = stall
@@ -223,9 +227,9 @@ final class FaultInjector: Component {
         let from =
             (world.faultRandom.chance(1, in: 3) ? world.leader()?.index : nil) ?? world.faultRandom.index(below: machines.count)
         let to = (from + 1 + world.faultRandom.index(below: machines.count - 1)) % machines.count
-        let until = time + Nanoseconds(world.faultSpan().rawValue * 2)
+        let until = time + Nanoseconds(world.drawFaultDuration().rawValue * 2)
         if kind == .slowLink {
-            machines[from].slowLink = (to, drawLateness(), min(until, world.phases.endOfSafety))
+            machines[from].slowLink = (to, drawExtraDelay(), min(until, world.phases.endOfSafety))
             return
         }
         // Links that are already cut stay cut, so they fail one by one.
@@ -235,8 +239,8 @@ final class FaultInjector: Component {
         network.rescheduleArrivals()
     }
 
-    private func setTrap(_ kind: FaultKind) {
-        world.faultRandom.choice(of: machines).trap =
+    private func setCrashPoint(_ kind: FaultKind) {
+        world.faultRandom.choice(of: machines).crashPoint =
             kind == .crashBetweenEffects
             ? .effects(world.faultRandom.index(below: 20)) : .diskOperation(world.faultRandom.choice(of: DiskStep.allCases))
     }
@@ -259,23 +263,23 @@ final class FaultInjector: Component {
     }
 
     /// Crashes the scenario's leader and heals the partition.
-    func endReign(_ machine: Machine) throws(Violation) {
-        if phase == .safety { try crashes.sever(machine, restartAfter: .milliseconds(1_500)) }
+    func crashLeaderAndHeal(_ machine: Machine) throws(Violation) {
+        if phase == .safety { try crashes.powerOffAndDropData(machine, restartAfter: .milliseconds(1_500)) }
         network.healPartition()
     }
 
-    private func exileLeader() {
-        guard activeFaults.exile == nil, membershipTracker.membership.configuration.voters.count >= 3,
+    private func deposeLeader() {
+        guard activeFaults.deposedLeader == nil, membershipTracker.membership.configuration.voters.count >= 3,
             let machine = world.leader(), !world.workers(at: machine).isEmpty
         else { return }
-        activeFaults.exile = (machine, membershipTracker.membership.configuration.members)
-        triggers.strand(machine)
-        world.queue.schedule(.banish, at: time + options.raft.electionTimeoutMin)
+        activeFaults.deposedLeader = (machine, membershipTracker.membership.configuration.members)
+        triggers.isolateToDiverge(machine)
+        world.queue.schedule(.crashDeposedLeader, at: time + options.raft.electionTimeoutMin)
     }
 
-    func banish() throws(Violation) {
-        guard activeFaults.maySpring, let machine = activeFaults.exile?.machine else { return }
-        try crashes.strike(machine, restartAfter: .milliseconds(3_000))
+    func crashDeposedLeader() throws(Violation) {
+        guard activeFaults.mayInjectFault, let machine = activeFaults.deposedLeader?.machine else { return }
+        try crashes.crashAndRestart(machine, restartAfter: .milliseconds(3_000))
     }
 
     /// Slows the disks down one after another, so that the slow one is sometimes the one that the leader relies on.
@@ -291,8 +295,8 @@ final class FaultInjector: Component {
 
     /// Heals all faults.
     func heal() throws(Violation) {
-        activeFaults.hunt = nil
-        activeFaults.plot = nil
+        activeFaults.leaderChurn = nil
+        activeFaults.scenario = nil
         activeFaults.armed.disarm(.reply)
         network.slowness = 1
         network.healPartition()

@@ -7,7 +7,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// Machines lose power at the moment when a client gets its next reply.
     case crashAfterReply
     /// For a while, every new leader fails soon after its election. This leads to Figure 8 of the Raft paper.
-    case huntLeaders
+    case failEachLeader
     /// Scripted scenarios (`ScriptedFaults`): Figure 8 of the Raft paper, and a voter that crashes just after voting.
     case figure8, doubleVote
     /// A node crashes repeatedly just after starting.
@@ -37,7 +37,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// Scripted scenarios: a node restarts with an older copy of its disk, or without the acknowledged end of its log.
     case olderDisk, lostTail
     /// Scripted scenario: of the two nodes that have a committed entry, one loses it and the other stays down for a while.
-    case forgottenCopy
+    case lostCopy
     /// An operator transfers leadership.
     case transferLeadership
     /// An operator adds a node, or removes one.
@@ -53,31 +53,31 @@ package enum FaultKind: String, CaseIterable, Sendable {
     /// A leader's links break soon after it reads its log from disk for a lagging follower.
     case resetAtRead
     /// An operator transfers leadership several times in a row, or away and back while a third node lags.
-    case relayLeadership
+    case repeatTransfers
     /// Power fails during a long write, and only some of its sectors reach the disk.
     case tearWrite
     /// The leader is isolated with a burst of writes or an uncommitted membership change, so its log diverges and grows longer
     /// than the new leader's.
-    case strandLeader
+    case divergeLeader
     /// The leader is isolated and crashes. After several membership changes it is needed for a quorum again.
-    case exileLeader
+    case deposeLeader
     /// The next candidate is isolated before any peer learns its term.
-    case strandCandidate
+    case isolateCandidate
     /// A minority stays down and all other faults heal. The remaining nodes must elect a leader and catch up (`LivenessChecker`).
-    case bareMajority
+    case bareQuorum
     /// An extra key is inserted into one replica's state (`DivergenceChecker`).
     case corruptReplica
 
-    /// The additional faults of harsh runs (`RunOptions+Harshness`).
-    static let harsh: [FaultKind] = [
+    /// The additional faults of stress runs (`RunOptions+Stress`).
+    static let stress: [FaultKind] = [
         .stallDisk, .stallAllDisks, .slowLink, .cutLink, .crashBetweenEffects, .crashAtDiskOperation, .resetAtRead,
-        .relayLeadership, .tearWrite, .strandLeader, .strandCandidate, .bareMajority,
+        .repeatTransfers, .tearWrite, .divergeLeader, .isolateCandidate, .bareQuorum,
     ]
 
     /// The faults that lose durable data (`ScriptedFaults`).
-    static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .forgottenCopy]
+    static let losses: [FaultKind] = [.emptyDisk, .olderDisk, .lostTail, .lostCopy]
     /// The faults that any run may have.
     static let usual = allCases.filter {
-        !losses.contains($0) && !harsh.contains($0) && $0 != .changeMembers && $0 != .exileLeader && $0 != .corruptReplica
+        !losses.contains($0) && !stress.contains($0) && $0 != .changeMembers && $0 != .deposeLeader && $0 != .corruptReplica
     }
 }

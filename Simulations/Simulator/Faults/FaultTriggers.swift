@@ -53,37 +53,39 @@ final class FaultTriggers: Component {
     }
 
     /// Cuts the power of all or most machines just after a reply has reached a client.
-    func strikeAtReply() throws(Violation) {
+    func noticeReply() throws(Violation) {
         guard activeFaults.armed.isArmed(.reply), phase == .safety else { return }
         activeFaults.armed.disarm(.reply)
         let isAll = world.faultRandom.chance(2, in: 3)
         for machine in machines where machine.isUp && (isAll || world.faultRandom.chance(2, in: 3)) {
-            try crashes.strike(machine, mode: .lost, losesPower: true)
+            try crashes.crashAndRestart(machine, mode: .lost, losesPower: true)
         }
     }
 
     /// Called when a node becomes leader.
     func noticeLeader(_ machine: Machine) {
         world.statistics.elections += 1
-        clusterOperator.rushChange(at: machine)
+        clusterOperator.changeMembersAtElection(at: machine)
         clusterOperator.continueTransfers()
-        guard phase == .safety, let hunt = activeFaults.hunt else { return }
-        if hunt.until < time {
-            activeFaults.hunt = nil
+        guard phase == .safety, let leaderChurn = activeFaults.leaderChurn else { return }
+        if leaderChurn.until < time {
+            activeFaults.leaderChurn = nil
             return
         }
-        let after = Nanoseconds(world.faultRandom.next(below: hunt.grace.rawValue))
-        world.queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
+        let after = Nanoseconds(world.faultRandom.next(below: leaderChurn.grace.rawValue))
+        world.queue.schedule(.fail(machine: machine.index, generation: machine.generation), at: time + after)
     }
 
     /// Crashes or isolates a machine at the time that an earlier fault scheduled.
-    func strikeAtMoment(_ machine: Machine) throws(Violation) {
-        if case .loss = activeFaults.plot { return }
-        guard phase == .safety, activeFaults.calm == nil else { return }
-        guard let hunt = activeFaults.hunt, hunt.isolates, machine === world.leader() else { return try crashes.strike(machine) }
-        network.separate([machine.index])
+    func failAsScheduled(_ machine: Machine) throws(Violation) {
+        if case .loss = activeFaults.scenario { return }
+        guard phase == .safety, activeFaults.livenessPhase == nil else { return }
+        guard let leaderChurn = activeFaults.leaderChurn, leaderChurn.isolates, machine === world.leader() else {
+            return try crashes.crashAndRestart(machine)
+        }
+        network.isolate([machine.index])
         world.queue.schedule(
-            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.faultSpan().rawValue * 2))
+            .heal(partition: network.partition.generation), at: time + Nanoseconds(world.drawFaultDuration().rawValue * 2))
     }
 
     /// A restart loop: the node goes down again soon after its start.
@@ -91,13 +93,13 @@ final class FaultTriggers: Component {
         guard phase == .safety, machine.startsToFail > 0 else { return }
         machine.startsToFail -= 1
         let after = world.faultRandom.duration(in: .microseconds(10)...Nanoseconds.milliseconds(60))
-        world.queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
+        world.queue.schedule(.fail(machine: machine.index, generation: machine.generation), at: time + after)
     }
 
     /// Triggers `FaultKind.resetAtRead`. Only a leader reads its log for peers, and only while a peer lags behind its entry
     /// cache.
     func noticeRead(_ machine: Machine) {
-        guard activeFaults.armed.resetsAtLogRead, activeFaults.maySpring, let raft = machine.node?.raft,
+        guard activeFaults.armed.resetsAtLogRead, activeFaults.mayInjectFault, let raft = machine.node?.raft,
             raft.peers.contains(where: { $0.recentActive && $0.nextIndex < raft.firstCachedIndex })
         else { return }
         if !activeFaults.armed.countLogRead() { return }
@@ -107,9 +109,9 @@ final class FaultTriggers: Component {
     }
 
     /// Isolates a node for longer than an election takes, and makes one of its clients send a burst of writes.
-    func strand(_ machine: Machine) {
+    func isolateToDiverge(_ machine: Machine) {
         activeFaults.armed.disarm(.uncommittedChange, .candidacy)
-        network.separate([machine.index])
+        network.isolate([machine.index])
         if options.changesMembers, world.faultRandom.chance(1, in: 2), let voters = machine.node?.raft.configuration.voters {
             // Leave it connected to the non-voters, which cannot give it a quorum.
             for other in machines where !voters.contains(other.id) {
@@ -117,9 +119,9 @@ final class FaultTriggers: Component {
             }
             network.rescheduleArrivals()
         }
-        let end = time + options.raft.electionTimeoutMax + Nanoseconds(world.faultSpan().rawValue * 2)
+        let end = time + options.raft.electionTimeoutMax + Nanoseconds(world.drawFaultDuration().rawValue * 2)
         world.queue.schedule(.heal(partition: network.partition.generation), at: end)
-        if activeFaults.exile == nil, world.faultRandom.chance(1, in: 4) {
+        if activeFaults.deposedLeader == nil, world.faultRandom.chance(1, in: 4) {
             // Stall its disk, so it is still writing its diverged entries when the partition heals.
             machine.disk.stall = .milliseconds(3_000)
             world.queue.schedule(.diskRecovers(machine: machine.index), at: end + options.raft.electionTimeoutMax)
@@ -127,27 +129,27 @@ final class FaultTriggers: Component {
         guard let client = world.workers(at: machine).first else { return }
         // With fragmented commands or a small proposal window, a long burst would take the whole run.
         let most = options.limits.entryBytesMax <= 64 ? 150 : 10
-        let count = activeFaults.exile == nil ? 1 + world.faultRandom.index(below: most) : most
-        connections.interject(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
+        let count = activeFaults.deposedLeader == nil ? 1 + world.faultRandom.index(below: most) : most
+        connections.sendExtra(Array(repeating: ["DEL", String(repeating: "-", count: 60)], count: count), client)
     }
 
     /// Called when a node logs a message. May trigger a fault that is waiting for one.
-    func noticeNews() {
+    func noticeLogLine() {
         guard activeFaults.armed.isArmed(.logLine), world.faultRandom.chance(1, in: 3) else { return }
         activeFaults.armed.disarm(.logLine)
-        ambush()
+        scheduleFaultSoon()
     }
 
     /// Schedules a fault within one network round trip.
-    func ambush() {
+    func scheduleFaultSoon() {
         world.queue.schedule(
-            .ambush, at: time + Nanoseconds(world.faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
+            .triggeredFault, at: time + Nanoseconds(world.faultRandom.next(below: options.delay.upperBound.rawValue * 2)))
     }
 
     /// Removes the effects that come after the machine's crash point. Returns false if this turn does not reach that point.
-    func cutShort(_ effects: inout NodeEffects, _ machine: Machine) -> Bool {
-        guard activeFaults.maySpring, effects.exit == nil else { return false }
-        switch machine.trap {
+    func truncateEffects(_ effects: inout NodeEffects, _ machine: Machine) -> Bool {
+        guard activeFaults.mayInjectFault, effects.exit == nil else { return false }
+        switch machine.crashPoint {
         case .effects(var left):
             func keep<Effect>(_ list: inout [Effect]) {
                 let count = list.count
@@ -157,12 +159,12 @@ final class FaultTriggers: Component {
             keep(&effects.peerOutput)
             keep(&effects.clientOutput)
             keep(&effects.disk)
-            machine.trap = .effects(left)
+            machine.crashPoint = .effects(left)
             return left < 0
         case .diskOperation(let step):
             guard let place = effects.disk.firstIndex(where: { DiskStep($0.action) == step }) else { return false }
             if world.faultRandom.chance(1, in: 2) {
-                machine.trap = .diskCompletion(effects.disk[place].number)
+                machine.crashPoint = .diskCompletion(effects.disk[place].number)
                 return false
             }
             effects.disk.removeSubrange((place + 1)...)
@@ -178,11 +180,13 @@ final class FaultTriggers: Component {
 
     /// Isolates a candidate, or a leader with an uncommitted membership change, if a fault is waiting for one.
     func noticeRole(_ machine: Machine, _ raft: Raft, leads: Bool) {
-        if activeFaults.armed.isArmed(.uncommittedChange), activeFaults.maySpring, leads,
+        if activeFaults.armed.isArmed(.uncommittedChange), activeFaults.mayInjectFault, leads,
             raft.configuration != raft.configuration(at: raft.commitIndex)
         {
-            strand(machine)
+            isolateToDiverge(machine)
         }
-        if activeFaults.armed.isArmed(.candidacy), activeFaults.maySpring, raft.role == .candidate { strand(machine) }
+        if activeFaults.armed.isArmed(.candidacy), activeFaults.mayInjectFault, raft.role == .candidate {
+            isolateToDiverge(machine)
+        }
     }
 }

@@ -123,24 +123,24 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     }
 
     /// Whether the bug shows only when the membership changes.
-    var isOfMembers: Bool { [.countWithOldQuorum, .changeAtOnce, .stayAfterRemoval].contains(self) }
+    var needsMembershipChanges: Bool { [.countWithOldQuorum, .changeAtOnce, .stayAfterRemoval].contains(self) }
 
     /// Whether the bug is in taking a snapshot.
-    var isOfSnapshots: Bool { [.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly].contains(self) }
+    var isInSnapshots: Bool { [.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly].contains(self) }
 
     /// Whether the bug is in restoring a snapshot.
-    var isOfRestoring: Bool { [.restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns].contains(self) }
+    var isInRestoring: Bool { [.restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns].contains(self) }
 
     /// Whether the bug shows only when nodes write state files.
     var needsStateFiles: Bool { [.unsyncedStateFiles, .trimTooFar, .keepUnknown, .trustUnread, .keepEmptyChunk].contains(self) }
 
     /// The stateful clients that are needed to trigger the bug.
-    var crowd: Crowd {
+    var statefulClients: StatefulClientKinds {
         switch self {
-        case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: .workers
-        case .missReturn, .sendAgainPlain, .scriptClock, .readWithinScript: .bankers
-        case .loseMessage, .deliverUncommitted, .skipAtReturn: .listeners
-        case .loseInvalidation: .keepers
+        case .forgetWaiters, .serveTwice, .serveLast, .keepHandovers: .blocking
+        case .missReturn, .sendAgainPlain, .scriptClock, .readWithinScript: .bank
+        case .loseMessage, .deliverUncommitted, .skipAtReturn: .subscribers
+        case .loseInvalidation: .caching
         default: []
         }
     }

@@ -5,7 +5,7 @@ import Storage
 
 /// A scripted fault scenario: several steps at exact moments, which random faults would hit too rarely. It inspects the nodes'
 /// state to time its steps.
-enum Plot {
+enum FaultScenario {
     /// Figure 8 of the Raft paper: an entry reaches a quorum two terms later, and the leader crashes before it has replicated an
     /// entry of its own term.
     case figure8(Figure8)
@@ -14,12 +14,12 @@ enum Plot {
     /// A follower restarts without data that it acknowledged, while all its peers are up to detect this.
     case loss(Loss)
     /// Two of three nodes commit an entry. One of them loses it, the other goes down, and the third never had it.
-    case forgottenCopy(ForgottenCopy)
+    case lostCopy(LostCopy)
 
     struct Figure8 {
         enum Stage {
             /// The first leader is isolated and appends entries.
-            case gathering
+            case appending
             /// Waits for the second leader.
             case second
             /// The second leader is isolated too, and writes the first entry of its term.
@@ -29,14 +29,14 @@ enum Plot {
             /// It replicates its old entries, and crashes once a quorum has them.
             case copying
             /// The second leader may reconnect and be elected.
-            case aftermath
+            case recovering
         }
-        var stage = Stage.gathering
+        var stage = Stage.appending
         var until: Instant
         let first: Int
         /// The last entry that the first leader appended while isolated.
-        var gathered = LogIndex.zero
-        var gatheredTerm = Term.zero
+        var appendedIndex = LogIndex.zero
+        var appendedTerm = Term.zero
         var second: Int?
     }
 
@@ -50,13 +50,13 @@ enum Plot {
     }
 }
 
-extension Plot {
+extension FaultScenario {
     struct Loss {
         var until: Instant
         let victim: Int
     }
 
-    struct ForgottenCopy {
+    struct LostCopy {
         var until: Instant
         let leader: Int
         /// The follower that never gets the entry.
@@ -87,128 +87,135 @@ final class ScriptedFaults: Component {
     }
 
     /// Whether some node may be so slow that a starting peer stops waiting for its handshake.
-    private var isAnybodyLate: Bool {
+    private var isAnyNodeSlow: Bool {
         machines.contains { $0.disk.stall.rawValue > 0 || $0.slowLink.map { time < $0.until } ?? false }
     }
 
     /// Starts a scripted scenario unless one is in progress.
     func beginScenario(_ kind: FaultKind) throws(Violation) {
-        guard activeFaults.plot == nil, machines.count >= 3 else { return }
-        if kind == .olderDisk || kind == .lostTail { return try plotLoss(kind) }
-        if kind == .forgottenCopy { return plotForgottenCopy() }
-        activeFaults.hunt = nil
+        guard activeFaults.scenario == nil, machines.count >= 3 else { return }
+        if kind == .olderDisk || kind == .lostTail { return try beginDataLoss(kind) }
+        if kind == .lostCopy { return beginLostCopy() }
+        activeFaults.leaderChurn = nil
         let until = time + Nanoseconds(options.raft.electionTimeoutMax.rawValue * 6)
         switch kind {
         case .figure8:
             guard let first = world.leader() else { return }
-            activeFaults.plot = .figure8(Plot.Figure8(until: until, first: first.index))
-            network.separate([first.index])
+            activeFaults.scenario = .figure8(FaultScenario.Figure8(until: until, first: first.index))
+            network.isolate([first.index])
         default:
             let voter = world.faultRandom.index(below: machines.count)
-            activeFaults.plot = .doubleVote(Plot.DoubleVote(until: until, voter: voter))
-            standBetween(voter)
-            try crashes.strike(
+            activeFaults.scenario = .doubleVote(FaultScenario.DoubleVote(until: until, voter: voter))
+            partitionAround(voter)
+            try crashes.crashAndRestart(
                 machines[voter], mode: .any, losesPower: false, restartAfter: .milliseconds(world.faultRandom.next(below: 100)))
         }
     }
 
     /// Advances the scenario after a turn of `machine`.
-    func advancePlot(_ machine: Machine) throws(Violation) {
-        switch activeFaults.plot {
-        case .figure8(let plot):
-            if plot.until < time || phase != .safety { return endPlot() }
-            try advance(plot, machine)
-        case .doubleVote(let plot):
-            if plot.until < time || phase != .safety { return endPlot() }
-            advance(plot, machine)
-        case .loss(let plot):
-            if plot.until < time || phase != .safety || !machines[plot.victim].hasForgotten { return endPlot() }
-        case .forgottenCopy(let plot):
-            if plot.until < time || phase != .safety { return endPlot() }
-            try advance(plot, machine)
+    func advanceScenario(_ machine: Machine) throws(Violation) {
+        switch activeFaults.scenario {
+        case .figure8(let scenario):
+            if scenario.until < time || phase != .safety { return endScenario() }
+            try advance(scenario, machine)
+        case .doubleVote(let scenario):
+            if scenario.until < time || phase != .safety { return endScenario() }
+            advance(scenario, machine)
+        case .loss(let scenario):
+            if scenario.until < time || phase != .safety || !machines[scenario.victim].hasLostData { return endScenario() }
+        case .lostCopy(let scenario):
+            if scenario.until < time || phase != .safety { return endScenario() }
+            try advance(scenario, machine)
         case nil: return
         }
     }
 
-    private func endPlot() {
-        note("the plot ends")
-        activeFaults.plot = nil
+    private func endScenario() {
+        note("the scenario ends")
+        activeFaults.scenario = nil
         network.healPartition()
     }
 
     // MARK: Figure 8
 
-    private func advance(_ plot: Plot.Figure8, _ machine: Machine) throws(Violation) {
-        var plot = plot
+    private func advance(_ scenario: FaultScenario.Figure8, _ machine: Machine) throws(Violation) {
+        var scenario = scenario
         guard let raft = machine.node?.raft else { return }
-        switch plot.stage {
-        case .gathering:
-            guard machine.index == plot.first else { return }
+        switch scenario.stage {
+        case .appending:
+            guard machine.index == scenario.first else { return }
             // Wait for durable entries of its own term that no other node can have.
             guard raft.lastIndex > raft.commitIndex, raft.durableIndex == raft.lastIndex, raft.lastTerm == raft.term else {
                 return
             }
-            plot.gathered = raft.lastIndex
-            plot.gatheredTerm = raft.lastTerm
-            plot.stage = .second
+            scenario.appendedIndex = raft.lastIndex
+            scenario.appendedTerm = raft.lastTerm
+            scenario.stage = .second
         case .second:
-            guard machine.index != plot.first, raft.role == .leader, raft.term > plot.gatheredTerm else { return }
-            plot.second = machine.index
-            plot.stage = .writing
-            network.separate([plot.first, machine.index])
+            guard machine.index != scenario.first, raft.role == .leader, raft.term > scenario.appendedTerm else { return }
+            scenario.second = machine.index
+            scenario.stage = .writing
+            network.isolate([scenario.first, machine.index])
         case .writing:
-            guard machine.index == plot.second, raft.durableIndex == raft.lastIndex, let second = plot.second else { return }
-            plot.stage = .returning
-            network.separate([second])
+            guard machine.index == scenario.second, raft.durableIndex == raft.lastIndex, let second = scenario.second else {
+                return
+            }
+            scenario.stage = .returning
+            network.isolate([second])
             // If the others are a quorum without the first leader, crash one of them.
-            if machines.count > 3, let other = machines.first(where: { $0.isUp && $0.index != plot.first && $0.index != second })
+            if machines.count > 3,
+                let other = machines.first(where: { $0.isUp && $0.index != scenario.first && $0.index != second })
             {
-                try crashes.strike(other, mode: .any, losesPower: false, restartAfter: .milliseconds(1_500))
+                try crashes.crashAndRestart(other, mode: .any, losesPower: false, restartAfter: .milliseconds(1_500))
             }
         case .returning:
-            guard raft.role == .leader, machine.index != plot.second, raft.term > plot.gatheredTerm else { return }
-            if machine.index != plot.first || raft.term(at: plot.gathered) != plot.gatheredTerm { return endPlot() }
-            plot.stage = .copying
+            guard raft.role == .leader, machine.index != scenario.second, raft.term > scenario.appendedTerm else { return }
+            if machine.index != scenario.first || raft.term(at: scenario.appendedIndex) != scenario.appendedTerm {
+                return endScenario()
+            }
+            scenario.stage = .copying
         case .copying:
             let copies = machines.count { other in
                 guard let raft = other.node?.raft else { return false }
-                return raft.term(at: plot.gathered) == plot.gatheredTerm && raft.durableIndex >= plot.gathered
+                return raft.term(at: scenario.appendedIndex) == scenario.appendedTerm
+                    && raft.durableIndex >= scenario.appendedIndex
             }
-            guard copies > machines.count / 2, let first = machines[plot.first].node else { return }
-            guard first.raft.role == .leader else { return endPlot() }
+            guard copies > machines.count / 2, let first = machines[scenario.first].node else { return }
+            guard first.raft.role == .leader else { return endScenario() }
             // Crash it at about the time when the acknowledgement arrives and the next entry is sent.
             let after = Nanoseconds(options.delay.upperBound.rawValue * (1 + world.faultRandom.next(below: 16)) / 8)
-            world.queue.schedule(.sever(machine: plot.first, run: machines[plot.first].run), at: time + after)
-            plot.stage = .aftermath
-        case .aftermath:
-            if raft.role == .leader && machine.index != plot.first { return endPlot() }
+            world.queue.schedule(
+                .powerOff(machine: scenario.first, generation: machines[scenario.first].generation), at: time + after)
+            scenario.stage = .recovering
+        case .recovering:
+            if raft.role == .leader && machine.index != scenario.first { return endScenario() }
             return
         }
-        note("plot: \(plot.stage)")
-        activeFaults.plot = .figure8(plot)
+        note("scenario: \(scenario.stage)")
+        activeFaults.scenario = .figure8(scenario)
     }
 
     // MARK: two votes
 
-    private func advance(_ plot: Plot.DoubleVote, _ machine: Machine) {
-        var plot = plot
-        guard machine.index == plot.voter, let raft = machine.node?.raft, raft.term > plot.term, let vote = raft.vote,
+    private func advance(_ scenario: FaultScenario.DoubleVote, _ machine: Machine) {
+        var scenario = scenario
+        guard machine.index == scenario.voter, let raft = machine.node?.raft, raft.term > scenario.term, let vote = raft.vote,
             vote != machine.id
         else { return }
-        plot.term = raft.term
-        plot.crashesLeft -= 1
-        note("plot: node \(machine.id) has voted for node \(vote) in term \(raft.term)")
+        scenario.term = raft.term
+        scenario.crashesLeft -= 1
+        note("scenario: node \(machine.id) has voted for node \(vote) in term \(raft.term)")
         let after = Nanoseconds(world.faultRandom.next(below: options.delay.upperBound.rawValue * 3))
         machine.startsSoon = true
-        world.queue.schedule(.strike(machine: machine.index, run: machine.run), at: time + after)
-        activeFaults.plot = plot.crashesLeft == 0 ? nil : .doubleVote(plot)
-        if plot.crashesLeft == 0 {
+        world.queue.schedule(.fail(machine: machine.index, generation: machine.generation), at: time + after)
+        activeFaults.scenario = scenario.crashesLeft == 0 ? nil : .doubleVote(scenario)
+        if scenario.crashesLeft == 0 {
             world.queue.schedule(.heal(partition: network.partition.generation), at: time + .milliseconds(300))
         }
     }
 
     /// Partitions the cluster into two halves, and one machine that reaches both.
-    private func standBetween(_ middle: Int) {
+    private func partitionAround(_ middle: Int) {
         var others = Array(machines.indices)
         others.removeAll { $0 == middle }
         world.faultRandom.permute(&others)
@@ -223,96 +230,98 @@ final class ScriptedFaults: Component {
     // MARK: data loss
 
     /// Whether this machine may lose data now.
-    private func mayForget(_ victim: Machine) -> Bool {
-        !victim.isSpoiled && crashes.mayLose(victim) && machines.allSatisfy { $0.hasLog || $0.hasForgotten }
+    private func mayLoseDataNow(_ victim: Machine) -> Bool {
+        !victim.isDiskDamaged && crashes.isMinorityLoss(victim) && machines.allSatisfy { $0.hasLog || $0.hasLostData }
     }
 
     private func noteDataLoss(_ machine: Machine) {
         world.statistics.losses += 1
-        machine.hasForgotten = true
+        machine.hasLostData = true
         machine.hasLostTail = false
         machine.hasLostFiles = true
-        machine.inside.isReturning = false
-        machine.forgotThrough = raftChecker.committed.lastIndex
+        machine.whiteBox.isReturning = false
+        machine.lostThrough = raftChecker.committed.lastIndex
         machine.copy = nil
     }
 
     /// Replaces a machine's disk with an empty one.
     func emptyDisk(of machine: Machine) throws(Violation) {
-        guard mayForget(machine) else { return }
-        try crashes.strike(machine, losesPower: true)
+        guard mayLoseDataNow(machine) else { return }
+        try crashes.crashAndRestart(machine, losesPower: true)
         machine.disk.empty(but: NodeIdentity.fileName)
         noteDataLoss(machine)
     }
 
-    private func plotForgottenCopy() {
+    private func beginLostCopy() {
         guard machines.count == 3, machines.allSatisfy(\.isUp), let leader = world.leader(), leader.node?.raft.canServe == true
         else {
             return
         }
         var others = machines.indices.filter { $0 != leader.index }
         world.faultRandom.permute(&others)
-        guard mayForget(machines[others[0]]) else { return }
+        guard mayLoseDataNow(machines[others[0]]) else { return }
         if machines[others[0]].copy == nil { machines[others[0]].copyDisk() }
-        activeFaults.hunt = nil
+        activeFaults.leaderChurn = nil
         activeFaults.armed.disarm(.reply)
         let until = time + Nanoseconds(options.raft.electionTimeoutMax.rawValue * 6)
-        activeFaults.plot = .forgottenCopy(
-            Plot.ForgottenCopy(until: until, leader: leader.index, without: others[1], victim: others[0]))
-        network.separate([others[1]])
+        activeFaults.scenario = .lostCopy(
+            FaultScenario.LostCopy(until: until, leader: leader.index, without: others[1], victim: others[0]))
+        network.isolate([others[1]])
     }
 
-    private func advance(_ plot: Plot.ForgottenCopy, _ machine: Machine) throws(Violation) {
-        guard machine.index == plot.leader, let raft = machine.node?.raft, let other = machines[plot.without].node?.raft else {
+    private func advance(_ scenario: FaultScenario.LostCopy, _ machine: Machine) throws(Violation) {
+        guard machine.index == scenario.leader, let raft = machine.node?.raft, let other = machines[scenario.without].node?.raft
+        else {
             return
         }
-        if raft.role != .leader { return endPlot() }
-        guard raft.commitIndex > other.lastIndex, mayForget(machines[plot.victim]) else { return }
-        note("plot: node \(machines[plot.victim].id) forgets entry \(raft.commitIndex), node \(machine.id) goes down")
-        let victim = machines[plot.victim]
+        if raft.role != .leader { return endScenario() }
+        guard raft.commitIndex > other.lastIndex, mayLoseDataNow(machines[scenario.victim]) else { return }
+        note("scenario: node \(machines[scenario.victim].id) loses entry \(raft.commitIndex), node \(machine.id) goes down")
+        let victim = machines[scenario.victim]
         // An older copy can be detected only by a peer that knows of a later incarnation.
-        let isKnown = machines[plot.without].node?.knowsIncarnation(of: victim.id, after: victim.copyRun) == true
+        let isKnown = machines[scenario.without].node?.knowsIncarnation(of: victim.id, after: victim.copyIncarnation) == true
         let copy = isKnown ? victim.copy : nil
-        try crashes.strike(victim, mode: .any, losesPower: true, restartAfter: .milliseconds(world.faultRandom.next(below: 50)))
+        try crashes.crashAndRestart(
+            victim, mode: .any, losesPower: true, restartAfter: .milliseconds(world.faultRandom.next(below: 50)))
         if let copy {
             victim.disk.restore(copy)
-            world.statistics.olderRuns += 1
+            world.statistics.olderDisks += 1
         } else {
             victim.disk.empty(but: NodeIdentity.fileName)
         }
         noteDataLoss(victim)
-        try crashes.sever(machine, restartAfter: .milliseconds(2_000))
-        endPlot()
+        try crashes.powerOffAndDropData(machine, restartAfter: .milliseconds(2_000))
+        endScenario()
     }
 
     /// A follower goes down and comes back with an older copy, or without the last frames of its log.
-    private func plotLoss(_ kind: FaultKind) throws(Violation) {
+    private func beginDataLoss(_ kind: FaultKind) throws(Violation) {
         guard machines.allSatisfy(\.isUp), let leader = world.leader(), leader.node?.raft.canServe == true,
-            !network.partition.isActive, !isAnybodyLate
+            !network.partition.isActive, !isAnyNodeSlow
         else { return }
         let victim = world.faultRandom.choice(of: machines.filter { $0 !== leader })
         // All peers must know the victim's current incarnation, and the leader must know what it acknowledged.
-        guard mayForget(victim), victim.node?.raft.leader == leader.id,
+        guard mayLoseDataNow(victim), victim.node?.raft.leader == leader.id,
             machines.allSatisfy({ $0 === victim || $0.node?.knowsIncarnation(of: victim.id) == true })
         else { return }
-        activeFaults.hunt = nil
+        activeFaults.leaderChurn = nil
         activeFaults.armed.disarm(.reply)
         if kind == .olderDisk {
             guard let copy = victim.copy else {
                 victim.copyDisk()
                 return
             }
-            try crashes.strike(
+            try crashes.crashAndRestart(
                 victim, mode: .any, losesPower: true, restartAfter: .milliseconds(world.faultRandom.next(below: 100)))
             victim.disk.restore(copy)
         } else {
             // Drop the writes in flight. If they survived, recovery would detect the damage before them.
-            try crashes.strike(
+            try crashes.crashAndRestart(
                 victim, mode: .lost, losesPower: true, restartAfter: .milliseconds(world.faultRandom.next(below: 100)))
             victim.disk.loseTail(1 + world.faultRandom.index(below: 3))
         }
         noteDataLoss(victim)
         victim.hasLostTail = kind == .lostTail
-        activeFaults.plot = .loss(Plot.Loss(until: time + .milliseconds(3_000), victim: victim.index))
+        activeFaults.scenario = .loss(FaultScenario.Loss(until: time + .milliseconds(3_000), victim: victim.index))
     }
 }

@@ -22,7 +22,7 @@ final class Machine {
         case diskRead(number: UInt64, [UInt8])
         case writable(Link, side: Int)
         /// The output that the node was waiting on has been sent.
-        case outputLeft(Link)
+        case outputSent(Link)
         case shutdown
     }
 
@@ -37,7 +37,7 @@ final class Machine {
         var ledTerm = Term.zero
         var role = Role.follower
         /// Kept only while there is a trace.
-        var traced: (hardState: HardState, last: Inside.Position, installs: UInt64)?
+        var traced: (hardState: HardState, last: WhiteBoxState.Position, installs: UInt64)?
     }
 
     let index: Int
@@ -50,10 +50,10 @@ final class Machine {
     /// The node, while the machine is up.
     var node: Node?
     /// Counts the node's starts and stops, so that events for an earlier incarnation are ignored.
-    var run: UInt64 = 0
+    var generation: UInt64 = 0
     var inbox: [Input] = []
     /// When the node gets its next report of free disk space.
-    var roomToldAt = Instant(nanoseconds: 0)
+    var nextResourceReportAt = Instant(nanoseconds: 0)
     var effects = NodeEffects()
     /// When the next turn is scheduled.
     var turnAt: Instant?
@@ -66,18 +66,18 @@ final class Machine {
     /// The earliest scheduled wake-up.
     var wakeAt = Instant.never
     /// Consecutive turns without input.
-    var restlessTurns = 0
-    var restlessSince = Instant(nanoseconds: 0)
+    var turnsWithoutInput = 0
+    var withoutInputSince = Instant(nanoseconds: 0)
     /// The connections of this incarnation. Their ids start at 1.
     var connections: [Link] = []
     var peerLinks: [Link] = []
     var seen = Seen()
-    var inside = Inside()
+    var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)
     var digestCache: DigestCache?
     /// The point at which the node will crash.
-    var trap: CrashPoint?
+    var crashPoint: CrashPoint?
     /// Data sent to that machine has this extra delay until the given time.
     var slowLink: (to: Int, delay: Nanoseconds, until: Instant)?
     /// All connections of this incarnation, including those that the node has not accepted yet.
@@ -91,18 +91,18 @@ final class Machine {
     var isGone = false
     /// Whether it has the next release.
     var isUpgraded = false
-    /// The last value of `run` at which its disk was full.
-    var lackedRoomIn: UInt64 = 0
+    /// The last value of `generation` at which its disk was full.
+    var diskWasFullIn: UInt64 = 0
 
     /// The number of upcoming starts that will end in another crash.
     var startsToFail = 0
     /// Whether it restarts within milliseconds after its next crash.
     var startsSoon = false
     /// Its disk is damaged. The node may refuse to start, and then stays down.
-    var isSpoiled = false
-    /// It restarted with data loss, and has not yet recovered the entries through `forgotThrough`.
-    var hasForgotten = false
-    var forgotThrough = LogIndex.zero
+    var isDiskDamaged = false
+    /// It restarted with data loss, and has not yet recovered the entries through `lostThrough`.
+    var hasLostData = false
+    var lostThrough = LogIndex.zero
     /// Its node is resyncing and may not vote, or may be after its next start. This also applies to a new node that started late.
     var lacksVote = false
     var hasLostTail = false
@@ -115,15 +115,15 @@ final class Machine {
     /// An earlier copy of its disk.
     var copy: [FileName: [UInt8]]?
     /// The incarnation in which the copy was made.
-    private(set) var copyRun = Incarnation(0)
+    private(set) var copyIncarnation = Incarnation(0)
 
     /// Keeps a copy of the disk, to be put back later.
     func copyDisk() {
         copy = disk.contents
-        copyRun = node?.incarnation ?? copyRun
+        copyIncarnation = node?.incarnation ?? copyIncarnation
     }
     /// One of its state files was corrupted while it had at least two.
-    var hasRottenStateFile = false
+    var hasCorruptStateFile = false
     /// How many of the node's closes for unknown command outcomes the simulator has accounted for.
     var closedForUnknown: UInt64 = 0
     /// The reason why the node refused to start.
@@ -149,7 +149,7 @@ extension Machine.Input {
         switch self {
         case .clientOpened(let link), .peerDialled(let link, _), .peerAccepted(let link), .bytes(let link, _, _),
             .closed(let link, _),
-            .writable(let link, _), .outputLeft(let link):
+            .writable(let link, _), .outputSent(let link):
             link.number
         case .closedByItself(let id): machine.peerLinks[Int(id.rawValue) - 1].number
         case .peerDialFailed, .diskDone, .diskRefused, .diskRead, .shutdown: 0

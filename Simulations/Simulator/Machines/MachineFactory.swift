@@ -22,8 +22,8 @@ final class MachineFactory: Component {
         let clusterID = ClusterID(high: sharedRandom.next(), low: sharedRandom.next())
         for index in 0..<options.nodeCount {
             let drawn = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(index + 1)), salt: sharedRandom.next())
-            let machine = buildMachine(index, identity: beginning?.identities[index] ?? drawn)
-            machine.isGone = beginning?.gone.contains(machine.id) ?? false
+            let machine = buildMachine(index, identity: startingPoint?.identities[index] ?? drawn)
+            machine.isGone = startingPoint?.gone.contains(machine.id) ?? false
         }
     }
 
@@ -37,12 +37,14 @@ final class MachineFactory: Component {
         let disk = SimulatedDisk(speed: options.disk, random: world.randomness.generator(for: .disk, of: index))
         activeFaults.setDiskFaults(disk)
         disk.install(NodeIdentity.fileName, bytes: identity.encode())
-        disk.promises = DiskPromises(of: identity)
-        if index < options.nodeCount { for (name, bytes) in beginning?.files[index] ?? [:] { disk.install(name, bytes: bytes) } }
+        disk.durable = DurableContents(of: identity)
+        if index < options.nodeCount {
+            for (name, bytes) in startingPoint?.files[index] ?? [:] { disk.install(name, bytes: bytes) }
+        }
         let drift =
             options.driftMax == 0 ? 0 : Int64(sharedRandom.next(below: 2 * options.driftMax)) - Int64(options.driftMax)
         // No clock starts earlier than the log's time in the initial state.
-        let epoch = max(SimulatedClock.epoch, beginning?.wall.microseconds ?? 0)
+        let epoch = max(SimulatedClock.epoch, startingPoint?.wall.microseconds ?? 0)
         var clock = SimulatedClock(
             origin: sharedRandom.next(below: 1 << 40), base: time, driftPartsPerMillion: drift, epoch: epoch)
         if options.wallOffsetMax > 0 { clock.wallOffset = Int64(sharedRandom.next(below: options.wallOffsetMax)) }
@@ -87,12 +89,12 @@ final class MachineFactory: Component {
     /// May upgrade or roll back a node before it starts. A rollback is possible while another node still has the old release.
     func install(on machine: Machine) {
         // The snapshot may come from a cluster that already has the newer version.
-        if beginning != nil { machine.isUpgraded = true }
-        if !options.mixesReleases || beginning != nil { return }
+        if startingPoint != nil { machine.isUpgraded = true }
+        if !options.mixesReleases || startingPoint != nil { return }
         if machine.index >= options.nodeCount {
             machine.isUpgraded = true
         } else if !machine.isUpgraded {
-            machine.isUpgraded = machine.run > 0 && machine.random.chance(1, in: 2)
+            machine.isUpgraded = machine.generation > 0 && machine.random.chance(1, in: 2)
         } else if !options.changesMembers, machines.contains(where: { $0 !== machine && !$0.isUpgraded }) {
             // A peer that has not noticed the end of the last incarnation still considers the node upgraded
             // (docs/decisions/0052-cluster-versions.md).

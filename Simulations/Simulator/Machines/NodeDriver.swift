@@ -34,9 +34,9 @@ final class NodeDriver: Component {
 
     /// Starts the node from what is on the disk.
     func start(_ machine: Machine) throws(Violation) {
-        check(!machine.isUp, "a machine that is up is not started")
+        check(!machine.isUp, "only a machine that is down is started")
         factory.install(on: machine)
-        machine.run += 1
+        machine.generation += 1
         machine.inbox.removeAll()
         machine.connections.removeAll()
         machine.peerLinks.removeAll()
@@ -56,20 +56,22 @@ final class NodeDriver: Component {
                 options: nodeOptions, identity: machine.identity, recovering: machine.disk, now: now,
                 entropy: machine.random.next(), into: &machine.effects)
             checkers.snapshots.attach(node, on: machine)
-            if let beginning, machine.run == 1 {
-                node.framesToSendFirst = beginning.frames.filter { $0.from == machine.id }.map { ($0.to, $0.type, $0.payload) }
+            if let startingPoint, machine.generation == 1 {
+                node.framesToSendFirst = startingPoint.frames.filter { $0.from == machine.id }.map {
+                    ($0.to, $0.type, $0.payload)
+                }
             }
             machine.node = node
             if options.planted == nil { node.readsServed = [] }
         } catch {
             machine.effects.removeAll()
-            try refuse(machine, error)
+            try noteRefusedStart(machine, error)
             return
         }
         note("node \(machine.id) starts")
-        if options.planted == nil { try checkers.whiteBox.judgeStart(machine) }
+        if options.planted == nil { try checkers.whiteBox.checkStart(machine) }
         triggers.noticeStart(machine)
-        try carryOut(machine)
+        try executeEffects(machine)
         guard machine.isUp else { return }
         try observer.observe(machine)
         if !machine.inbox.isEmpty { world.requestTurn(machine, at: time) }
@@ -77,11 +79,11 @@ final class NodeDriver: Component {
     }
 
     /// A node may refuse to start only if its disk is damaged.
-    private func refuse(_ machine: Machine, _ error: StorageError) throws(Violation) {
+    private func noteRefusedStart(_ machine: Machine, _ error: StorageError) throws(Violation) {
         note("node \(machine.id) refuses to start: \(error)")
         // The lost tail may have held the record that the log's beginning was compacted.
-        if machine.hasLostTail { machine.isSpoiled = true }
-        if !machine.isSpoiled {
+        if machine.hasLostTail { machine.isDiskDamaged = true }
+        if !machine.isDiskDamaged {
             throw Violation(.recovery, "node \(machine.id) does not start after a crash: \(error)")
         }
         machine.refusal = error
@@ -105,15 +107,15 @@ final class NodeDriver: Component {
         var inputs: [Machine.Input] = []
         swap(&inputs, &machine.inbox)
         if inputs.count > 2, options.coincidesOneIn > 0, machine.random.chance(1, in: 3) { interleave(&inputs, machine) }
-        try noteRestlessness(machine, hasInput: !inputs.isEmpty)
+        try checkBusyLoop(machine, hasInput: !inputs.isEmpty)
         // Sometimes a turn ends before it has handled all available input.
-        machine.inside.noteTurn(at: now.instant, committed: checkers.raft.committed.lastIndex)
+        machine.whiteBox.noteTurn(at: now.instant, committed: checkers.raft.committed.lastIndex)
         let limit = machine.random.chance(1, in: 16) ? 1 + machine.random.index(below: max(inputs.count, 1)) : inputs.count
         wakeSpuriously(machine)
-        tellRoom(machine, node, now)
+        reportResources(machine, node, now)
         // If so, output to blocked clients and subscribers may be a direct reply, not the result of a committed entry.
         let isAsked =
-            options.promptness != nil
+            options.latencyBound != nil
             && inputs.contains { if case .bytes(let link, _, _) = $0 { link.use != .any } else { false } }
         for input in inputs.prefix(limit) { try take(input, machine, node, now) }
         if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
@@ -121,9 +123,9 @@ final class NodeDriver: Component {
         machine.inbox = consume inputs
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try checkers.snapshots.observeChannels(machine)
-        if !isAsked { try checkers.budgets.judgeNews(at: machine, node) }
+        if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node) }
         machine.busyUntil = time + machine.random.duration(in: options.turn)
-        try carryOut(machine)
+        try executeEffects(machine)
         guard machine.isUp else { return false }
         try observer.observe(machine)
         if !machine.inbox.isEmpty { world.requestTurn(machine, at: time) }
@@ -147,9 +149,9 @@ final class NodeDriver: Component {
     }
 
     /// Periodically reports free disk space and memory to the node, as `Server` does.
-    private func tellRoom(_ machine: Machine, _ node: Node, _ now: Now) {
-        if time < machine.roomToldAt { return }
-        machine.roomToldAt = time + .milliseconds(250)
+    private func reportResources(_ machine: Machine, _ node: Node, _ now: Now) {
+        if time < machine.nextResourceReportAt { return }
+        machine.nextResourceReportAt = time + .milliseconds(250)
         let disk = machine.disk
         let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
         node.handle(.diskRoom(free: free, fileSystem: UInt64(machine.id.rawValue)), now: now, into: &machine.effects)
@@ -161,11 +163,13 @@ final class NodeDriver: Component {
         case .clientOpened(let link):
             machine.connections.append(link)
             let id = ConnectionID(UInt64(machine.connections.count))
-            link.ends[1] = .server(machine: machine.index, run: machine.run, id: id)
+            link.ends[1] = .server(machine: machine.index, generation: machine.generation, id: id)
             let address = "client:\(link.number)"
             node.handle(.clientOpened(id, address: address, local: "machine\(machine.id):7000"), now: now, into: &machine.effects)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
-            if (options.planted != nil || options.faultWeights.isEmpty) && options.guestCount == 0 { node.confirmUsers(for: id) }
+            if (options.planted != nil || options.faultWeights.isEmpty) && options.aclUserCount == 0 {
+                node.confirmUsers(for: id)
+            }
         case .peerDialled(let link, let peer):
             let id = adopt(link, side: 0, machine)
             node.handle(.peerDialled(id, to: peer), now: now, into: &machine.effects)
@@ -192,7 +196,7 @@ final class NodeDriver: Component {
         case .diskRead(let number, let bytes):
             bytes.withView { node.handle(.diskRead(number: number, $0), now: now, into: &machine.effects) }
         case .writable(let link, let side): flush(link, side: side, machine)
-        case .outputLeft(let link):
+        case .outputSent(let link):
             if case .server(_, _, let id) = link.ends[1] { node.handle(.clientOutputLeft(id), now: now, into: &machine.effects) }
         case .shutdown: node.handle(.shutdownRequested, now: now, into: &machine.effects)
         }
@@ -201,21 +205,21 @@ final class NodeDriver: Component {
     private func adopt(_ link: Link, side: Int, _ machine: Machine) -> PeerLinkID {
         machine.peerLinks.append(link)
         let id = PeerLinkID(UInt64(machine.peerLinks.count))
-        link.ends[side] = .peer(machine: machine.index, run: machine.run, id: id)
+        link.ends[side] = .peer(machine: machine.index, generation: machine.generation, id: id)
         return id
     }
 
     /// Passes bytes to the node, in one or several chunks.
     private func takeBytes(_ link: Link, side: Int, _ bytes: [UInt8], _ machine: Machine, _ node: Node, _ now: Now) {
         network.received(link, side: 1 - side, bytes.count)
-        if let peer = link.machines[1 - side] { machine.inside.heardAt[peer] = now.instant }
+        if let peer = link.machines[1 - side] { machine.whiteBox.heardAt[peer] = now.instant }
         world.trace.add(UInt64(link.number))
         bytes.withView { view in
             world.trace.add(view)
             var start = 0
             while start < view.count {
                 let left = view.count - start
-                let isCut = left > 1 && machine.random.chance(1, in: options.piecesOneIn)
+                let isCut = left > 1 && machine.random.chance(1, in: options.splitsOneIn)
                 let count = isCut ? 1 + machine.random.index(below: left - 1) : left
                 switch link.ends[side] {
                 case .server(_, _, let id):
@@ -232,28 +236,28 @@ final class NodeDriver: Component {
     // MARK: deadlines
 
     /// Detects busy looping: a node whose deadline has always just expired would waste a real CPU.
-    private func noteRestlessness(_ machine: Machine, hasInput: Bool) throws(Violation) {
-        machine.restlessTurns = hasInput ? 0 : machine.restlessTurns + 1
+    private func checkBusyLoop(_ machine: Machine, hasInput: Bool) throws(Violation) {
+        machine.turnsWithoutInput = hasInput ? 0 : machine.turnsWithoutInput + 1
         // A node that encodes its state a few bytes at a time legitimately needs many turns.
         let most = options.stateFiles.idleTurnBytes < 1_000 ? 20_000 : 2_000
-        if machine.restlessTurns > most, machine.disk.isBusy == false {
-            let span = time - machine.restlessSince
+        if machine.turnsWithoutInput > most, machine.disk.isBusy == false {
+            let span = time - machine.withoutInputSince
             if span < .milliseconds(UInt64(most / 4)) {
                 let now = machine.clock.now(at: time).instant.nanoseconds
                 let deadline = machine.node?.nextDeadline.nanoseconds ?? 0
                 let raft = machine.node?.raft.nextDeadline.nanoseconds ?? 0
                 throw Violation(
                     .driverContract,
-                    "node \(machine.id) took \(most) turns in \(span.rawValue / 1000) µs without input: at \(now) its deadline is \(deadline), that of Raft "
+                    "node \(machine.id) took \(most) turns in \(span.rawValue / 1000) µs without input: at \(now) its deadline is \(deadline), and Raft's is "
                         + "\(raft)")
             }
-            machine.restlessTurns = 0
+            machine.turnsWithoutInput = 0
         }
-        if machine.restlessTurns == 0 { machine.restlessSince = time }
+        if machine.turnsWithoutInput == 0 { machine.withoutInputSince = time }
     }
 
-    func wake(_ machine: Machine, run: UInt64) {
-        guard machine.run == run, machine.wakeAt == time, let node = machine.node else { return }
+    func wake(_ machine: Machine, generation: UInt64) {
+        guard machine.generation == generation, machine.wakeAt == time, let node = machine.node else { return }
         machine.wakeAt = .never
         if node.nextDeadline <= machine.clock.now(at: time).instant {
             world.requestTurn(machine, at: time)
@@ -265,12 +269,12 @@ final class NodeDriver: Component {
     // MARK: effects
 
     /// Executes the node's effects in the order that the driver contract requires.
-    private func carryOut(_ machine: Machine) throws(Violation) {
+    private func executeEffects(_ machine: Machine) throws(Violation) {
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
-        for line in effects.log { note("node \(machine.id) says: \(line.message)") }
-        if !effects.log.isEmpty { triggers.noticeNews() }
-        let goesDown = machine.trap != nil && triggers.cutShort(&effects, machine)
+        for line in effects.log { note("node \(machine.id) logs: \(line.message)") }
+        if !effects.log.isEmpty { triggers.noticeLogLine() }
+        let goesDown = machine.crashPoint != nil && triggers.truncateEffects(&effects, machine)
         for id in effects.peerOutput { flush(machine.peerLinks[Int(id.rawValue) - 1], machine) }
         for id in effects.clientOutput { flush(machine.connections[Int(id.rawValue) - 1], machine) }
         for (id, place) in effects.awaitOutput { awaitOutput(machine.connections[Int(id.rawValue) - 1], through: place, machine) }
@@ -278,8 +282,10 @@ final class NodeDriver: Component {
         guard machine.isUp else { return }
         if goesDown {
             try observer.observe(machine)
-            if case .longWrite = machine.trap { return try crashes.strike(machine, mode: .sectors, losesPower: true) }
-            return try crashes.strike(machine)
+            if case .longWrite = machine.crashPoint {
+                return try crashes.crashAndRestart(machine, mode: .sectors, losesPower: true)
+            }
+            return try crashes.crashAndRestart(machine)
         }
         for (id, afterOutput) in effects.closeClients {
             try closeByServer(machine.connections[Int(id.rawValue) - 1], machine, afterOutput: afterOutput)
@@ -297,7 +303,9 @@ final class NodeDriver: Component {
         effects.removeAll()
         swap(&effects, &machine.effects)
         if let exit { try ended(machine, exit) }
-        if options.planted == .dropConnection, let link = machine.connections.last, !link.ends[1].isGone, world.sabotageNow() {
+        if options.planted == .dropConnection, let link = machine.connections.last, !link.ends[1].isGone,
+            world.triggersPlantedBug()
+        {
             try closeByServer(link, machine, afterOutput: false)
         }
     }
@@ -305,19 +313,21 @@ final class NodeDriver: Component {
     /// The process has exited by itself.
     private func ended(_ machine: Machine, _ code: Int32) throws(Violation) {
         note("node \(machine.id) exits with \(code)")
-        let isRenumbered = machine.hasForgotten && machine.node?.endsForNewRun == true
+        let isRenumbered = machine.hasLostData && machine.node?.endsForNewRun == true
         // The disk was too full even to record the new incarnation.
-        let lacksRoom = code == Node.diskFailed && machine.lackedRoomIn == machine.run
-        if code != 0 && !machine.isSpoiled && !isRenumbered && !lacksRoom {
-            throw Violation(.recovery, "node \(machine.id) gives up on a disk that is whole")
+        let isDiskFull = code == Node.diskFailed && machine.diskWasFullIn == machine.generation
+        if code != 0 && !machine.isDiskDamaged && !isRenumbered && !isDiskFull {
+            throw Violation(.recovery, "node \(machine.id) exits with an error although its disk is intact")
         }
         if code == 0 && checkers.members.wasRemoved(machine) {
             machine.isGone = true
             return try crashes.crash(machine, mode: .any, losesPower: false)
         }
-        if code == 0 && !machine.isStopping { throw Violation(.driverContract, "node \(machine.id) stops unasked") }
+        if code == 0 && !machine.isStopping {
+            throw Violation(.driverContract, "node \(machine.id) exits without a shutdown request")
+        }
         try crashes.crash(machine, mode: .any, losesPower: false)
-        if code == 0 || isRenumbered || lacksRoom {
+        if code == 0 || isRenumbered || isDiskFull {
             world.scheduleRestart(machine, after: world.faultRandom.exponential(mean: options.faultDuration))
         }
     }
@@ -334,21 +344,21 @@ final class NodeDriver: Component {
                 triggers.noticeRead(machine)
             }
             if options.writesInline, case .write = operation.action { machine.busyUntil = max(machine.busyUntil, at) }
-            world.queue.schedule(.disk(machine: machine.index, run: machine.run, number: operation.number), at: at)
+            world.queue.schedule(.disk(machine: machine.index, generation: machine.generation, number: operation.number), at: at)
         case .full:
             note("the disk of node \(machine.id) is full")
-            machine.lackedRoomIn = machine.run
-            machine.inbox.append(.diskRefused(number: operation.number, reason: SimulatedDisk.lackOfRoom))
+            machine.diskWasFullIn = machine.generation
+            machine.inbox.append(.diskRefused(number: operation.number, reason: SimulatedDisk.diskFullError))
             world.requestTurn(machine, at: time)
         }
     }
 
-    func diskDone(_ machine: Machine, run: UInt64, number: UInt64) throws(Violation) {
+    func diskDone(_ machine: Machine, generation: UInt64, number: UInt64) throws(Violation) {
         // An operation that was rescheduled when its disk recovered has two completion events.
-        guard machine.run == run, machine.isUp, machine.disk.isDue(number: number, at: time) else { return }
-        if case .diskCompletion(number) = machine.trap, activeFaults.maySpring {
+        guard machine.generation == generation, machine.isUp, machine.disk.isDue(number: number, at: time) else { return }
+        if case .diskCompletion(number) = machine.crashPoint, activeFaults.mayInjectFault {
             _ = try machine.disk.complete(number: number)
-            return try crashes.strike(machine)
+            return try crashes.crashAndRestart(machine)
         }
         switch try machine.disk.complete(number: number) {
         case .done(let number):
@@ -357,7 +367,7 @@ final class NodeDriver: Component {
             } else {
                 machine.inbox.append(.diskDone(number: number))
             }
-        case .refused(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.lackOfRoom))
+        case .refused(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.diskFullError))
         case .unreadable(let number): machine.inbox.append(.diskRefused(number: number, reason: SimulatedDisk.readError))
         case .read(let number, let bytes): machine.inbox.append(.diskRead(number: number, bytes))
         }
@@ -399,38 +409,38 @@ final class NodeDriver: Component {
         let bytes = buffer.view.slice(0, count).array
         buffer.consume(count)
         checkers.snapshots.noteDeparture(link, side: side)
-        if link.use == .waits && side == 1 { workloads.blocking.noteGiven(bytes, on: link) }
+        if link.use == .waits && side == 1 { workloads.blocking.noteDelivered(bytes, on: link) }
         network.transmit(bytes, on: link, from: side)
         // Data for a client that has disconnected takes no buffer space.
         let isDropped = link.machines[0] == nil && link.ends[0].isGone
         if (isPartial || isDropped) && !buffer.isEmpty { machine.inbox.append(.writable(link, side: side)) }
-        if link.awaitedPlace != nil { tellIfLeft(link, buffer, machine) }
+        if link.awaitedOffset != nil { notifyIfSent(link, buffer, machine) }
         finishClosing(link, machine)
     }
 
     /// Notifies the node once a client's output has been sent up to the offset `place`, which may be immediately.
     private func awaitOutput(_ link: Link, through place: Int, _ machine: Machine) {
         guard case .server(_, _, let id) = link.ends[1], let buffer = machine.node?.output(of: id) else { return }
-        link.awaitedPlace = place
-        tellIfLeft(link, buffer, machine)
+        link.awaitedOffset = place
+        notifyIfSent(link, buffer, machine)
     }
 
-    private func tellIfLeft(_ link: Link, _ buffer: ByteBuffer, _ machine: Machine) {
-        guard let place = link.awaitedPlace, buffer.isEmpty || buffer.passed >= place else { return }
-        link.awaitedPlace = nil
-        world.post(.outputLeft(link), to: machine)
+    private func notifyIfSent(_ link: Link, _ buffer: ByteBuffer, _ machine: Machine) {
+        guard let place = link.awaitedOffset, buffer.isEmpty || buffer.passed >= place else { return }
+        link.awaitedOffset = nil
+        world.post(.outputSent(link), to: machine)
     }
 
     /// Closes a client connection at the node's request, and checks that the node had a reason.
     private func closeByServer(_ link: Link, _ machine: Machine, afterOutput: Bool) throws(Violation) {
         if link.ends[1].isGone { return }
         if !(link.hasQuit && afterOutput) && !machine.isStopping && !checkers.members.wasRemoved(machine)
-            && !isMeant(link, machine)
+            && !hasReasonToClose(link, machine)
         {
             guard machine.closedForUnknown < machine.node?.clientsClosedForUnknown ?? 0 else {
                 throw Violation(
                     .droppedConnection,
-                    "node \(machine.id) closes connection \(link.number), whose client did nothing to deserve it")
+                    "node \(machine.id) closes connection \(link.number) without a valid reason")
             }
             machine.closedForUnknown += 1
         }
@@ -440,11 +450,11 @@ final class NodeDriver: Component {
 
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
-    private func isMeant(_ link: Link, _ machine: Machine) -> Bool {
-        if case .client(let index) = link.ends[0], case .juggler = clients[index].role { return !clients[index].waiting.isEmpty }
+    private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
+        if case .client(let index) = link.ends[0], case .mixed = clients[index].role { return !clients[index].waiting.isEmpty }
         return switch link.use {
         case .waits: !link.asked.isEmpty
-        case .listens: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
+        case .subscribes: machine.node.map { $0.stateFilesInstalled > 0 || $0.isRefusingCommands } ?? false
         case .any: workloads.acl.mayBeClosed(link)
         }
     }

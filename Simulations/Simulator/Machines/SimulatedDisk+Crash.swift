@@ -21,7 +21,7 @@ extension SimulatedDisk {
             guard case .create(let name, let byteCount) = pending.operation.action else { continue }
             switch mode == .lost ? 0 : random.index(below: 3) {
             case 0: break
-            case 1: try carryOut(pending)
+            case 1: try execute(pending)
             default:
                 let blocks = byteCount / SimulatedDisk.blockBytes
                 files[name.temporary] = SimulatedFile(zeros: random.index(below: blocks + 1) * SimulatedDisk.blockBytes)
@@ -56,7 +56,7 @@ extension SimulatedDisk {
         let outcome = mode == .lost ? 0 : mode == .sectors ? 2 : random.index(below: 3)
         if outcome == 0 { return }
         guard outcome == 2, case .write(let name, let offset, let block) = pending.operation.action else {
-            return try carryOut(pending)
+            return try execute(pending)
         }
         guard let file = files[name] else { throw Violation(.diskContract, "there is no file \(name)") }
         let size = mode == .sectors ? SimulatedDisk.sectorBytes : SimulatedDisk.blockBytes
@@ -111,7 +111,7 @@ extension SimulatedDisk {
 
     /// Flips one bit in a completed write that has at least `newer` completed writes after it. (Damage to the last frame of a log
     /// looks like a torn write.) Returns the location, or nil if there is no such write.
-    package func rot(sparing newer: Int) -> String? {
+    package func flipBit(sparing newer: Int) -> String? {
         let candidates = completedWrites.count - newer
         if candidates <= 0 { return nil }
         let write = completedWrites[random.index(below: candidates)]

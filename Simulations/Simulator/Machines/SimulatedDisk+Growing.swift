@@ -17,14 +17,14 @@ extension SimulatedDisk {
         }
     }
 
-    func carryOutGrowing(_ pending: Pending) throws(Violation) {
+    func executeGrowing(_ pending: Pending) throws(Violation) {
         switch pending.operation.action {
         case .extend(let name, let offset, let block):
             let view = block.buffer.view
-            try demand(CRC64.checksum(view) == pending.digest, "a block is left alone while it is written to \(name)")
+            try require(CRC64.checksum(view) == pending.digest, "a block must not change while it is written to \(name)")
             if offset == 0 { files[name.temporary] = SimulatedFile(zeros: 0) }
             guard let file = files[name.temporary] else { throw missing(name.temporary) }
-            try demand(file.bytes.count == offset, "\(name) grows at its end")
+            try require(file.bytes.count == offset, "a write must extend \(name) at its end")
             file.append(view)
             trace.add(pending.digest)
         case .publish(let name):
@@ -46,7 +46,7 @@ extension SimulatedDisk {
     /// Applies a power loss to growing files. The first pending operation may or may not have happened. Any subset of the
     /// unsynced content survives, but only under a temporary name, which the node does not trust.
     func crashGrowing(_ mode: CrashMode) throws(Violation) {
-        if let first = growing.first, mode != .lost, random.chance(1, in: 2), try !isRefused(first) { try carryOutGrowing(first) }
+        if let first = growing.first, mode != .lost, random.chance(1, in: 2), try !isRefused(first) { try executeGrowing(first) }
         let names = files.keys.filter { StateFileFormat.isUnfinished($0) }
         for name in names.sorted(by: { $0.text.utf8.lexicographicallyPrecedes($1.text.utf8) }) {
             guard let file = files[name], !file.bytes.isEmpty else { continue }
@@ -73,7 +73,7 @@ extension SimulatedDisk {
     }
 
     /// Flips one bit in a published state file. Returns the location, or nil if there is no such file.
-    package func rotStateFile() -> String? {
+    package func corruptStateFile() -> String? {
         let names = stateFiles
         if names.isEmpty { return nil }
         let name = names[random.index(below: names.count)]

@@ -36,7 +36,7 @@ package final class SimulatedDisk {
     static let sectorBytes = 512
 
     /// The error texts that a node gets for failed operations.
-    static let lackOfRoom = "the disk is full"
+    static let diskFullError = "the disk is full"
     static let readError = "the disk can't read it"
 
     /// An operation in flight.
@@ -69,7 +69,7 @@ package final class SimulatedDisk {
     /// An addition to every latency, for a stalled disk.
     var stall = Nanoseconds(0)
     /// Observes every write that becomes durable.
-    var promises: DiskPromises?
+    var durable: DurableContents?
     /// The disk's size in bytes. Operations that would exceed it are refused.
     package var capacity = Int.max
     /// One file in this many is corrupted when it is published; 0 for none.
@@ -117,32 +117,32 @@ package final class SimulatedDisk {
     package func submit(_ operation: DiskOperation, at now: Instant) throws(Violation) -> Submission {
         switch operation.action {
         case .create(let name, let byteCount):
-            try demand(byteCount >= 0, "a file of \(byteCount) bytes is to be created: \(name)")
+            try require(byteCount >= 0, "\(name) can't be created with \(byteCount) bytes")
             if capacity != .max, usedBytes + byteCount > capacity { return .full }
             return start(operation, beside: speed.create, at: now)
         case .read(let name, let offset, let count):
-            try demandBlocks(name: name, offset: offset, count: count)
+            try requireBlocks(name: name, offset: offset, count: count)
             let isLate = speed.lateReadsOneIn > 0 && random.chance(1, in: speed.lateReadsOneIn)
             return start(operation, beside: speed.read, at: isLate ? now + .milliseconds(random.next(below: 400)) : now)
         case .write(_, let offset, let block):
             let view = block.buffer.view
-            try demandAligned(view, offset: offset)
+            try requireAligned(view, offset: offset)
             return queue(Pending(operation: operation, doneAt: now, digest: CRC64.checksum(view)), at: now)
         case .rename, .remove:
             return queue(Pending(operation: operation, doneAt: now), at: now)
         case .extend(_, let offset, let block):
             let view = block.buffer.view
-            try demandAligned(view, offset: offset)
+            try requireAligned(view, offset: offset)
             return queueGrowing(Pending(operation: operation, doneAt: now, digest: CRC64.checksum(view)), at: now)
         case .publish, .discard:
             return queueGrowing(Pending(operation: operation, doneAt: now), at: now)
         }
     }
 
-    private func demandAligned(_ view: ByteView, offset: Int) throws(Violation) {
+    private func requireAligned(_ view: ByteView, offset: Int) throws(Violation) {
         let size = SimulatedDisk.blockBytes
-        try demand(!view.isEmpty && offset % size == 0 && view.count % size == 0, "a write is of whole blocks")
-        try demand(UInt(bitPattern: view.start) % UInt(size) == 0, "a block to be written is aligned")
+        try require(!view.isEmpty && offset % size == 0 && view.count % size == 0, "a write must consist of whole blocks")
+        try require(UInt(bitPattern: view.start) % UInt(size) == 0, "a write buffer must be aligned")
     }
 
     private func queueGrowing(_ pending: Pending, at now: Instant) -> Submission {
@@ -210,21 +210,21 @@ package final class SimulatedDisk {
     package func complete(number: UInt64) throws(Violation) -> Completion {
         if let first = ordered.first, first.operation.number == number {
             ordered.removeFirst()
-            try carryOut(first)
+            try execute(first)
             return .done(number: number)
         }
         if let first = growing.first, first.operation.number == number {
             growing.removeFirst()
             if try isRefused(first) { return .refused(number: number) }
-            try carryOut(first)
+            try execute(first)
             return .done(number: number)
         }
         guard let index = beside.firstIndex(where: { $0.operation.number == number }) else {
-            throw Violation(.diskContract, "operation \(number) is not on its way")
+            throw Violation(.diskContract, "operation \(number) is not in flight")
         }
         let pending = beside.remove(at: index)
         if case .read(let name, let offset, let count) = pending.operation.action {
-            try demandBlocks(name: name, offset: offset, count: count)
+            try requireBlocks(name: name, offset: offset, count: count)
             guard let file = files[name] else { throw missing(name) }
             if speed.failedReadsOneIn > 0, random.chance(1, in: speed.failedReadsOneIn) {
                 if unreadable == nil, name.text.hasPrefix("log-") { unreadable = file }
@@ -232,36 +232,36 @@ package final class SimulatedDisk {
             }
             return .read(number: number, bytes: Array(file.bytes[offset..<offset + count]))
         }
-        try carryOut(pending)
+        try execute(pending)
         return .done(number: number)
     }
 
     /// Executes a whole operation.
-    func carryOut(_ pending: Pending) throws(Violation) {
+    func execute(_ pending: Pending) throws(Violation) {
         trace.add(pending.operation.number)
         switch pending.operation.action {
         case .create(let name, let byteCount):
             files[name] = SimulatedFile(zeros: byteCount)
         case .write(let name, let offset, let block):
             let view = block.buffer.view
-            try demandBlocks(name: name, offset: offset, count: view.count)
-            try demand(CRC64.checksum(view) == pending.digest, "a block is left alone while it is written to \(name)")
+            try requireBlocks(name: name, offset: offset, count: view.count)
+            try require(CRC64.checksum(view) == pending.digest, "a block must not change while it is written to \(name)")
             guard let file = files[name] else { throw missing(name) }
             file.write(view, from: 0, count: view.count, at: offset)
             unsynced.removeAll { $0.file === file && (offset..<offset + view.count).contains($0.offset) }
             remember((file, offset, view.count))
-            promises?.written(view)
+            durable?.written(view)
             trace.add(pending.digest)
         case .rename(let from, let to):
             guard let file = files.removeValue(forKey: from) else { throw missing(from) }
-            try demand(file !== unreadable, "\(from) could not be read, and is used again as \(to)")
+            try require(file !== unreadable, "\(from) could not be read, and is used again as \(to)")
             files[to] = file
         case .remove(let name):
             if files.removeValue(forKey: name) == nil { throw missing(name) }
         case .read:
             break
         case .extend, .publish, .discard:
-            try carryOutGrowing(pending)
+            try executeGrowing(pending)
         }
     }
 
@@ -288,18 +288,18 @@ package final class SimulatedDisk {
 
     // MARK: The contract
 
-    private func demandBlocks(name: FileName, offset: Int, count: Int) throws(Violation) {
+    private func requireBlocks(name: FileName, offset: Int, count: Int) throws(Violation) {
         let size = SimulatedDisk.blockBytes
         guard let file = files[name] else { throw missing(name) }
-        try demand(offset >= 0 && offset % size == 0 && count % size == 0, "\(name): only whole blocks are read and written")
-        try demand(
+        try require(offset >= 0 && offset % size == 0 && count % size == 0, "\(name): only whole blocks are read and written")
+        try require(
             offset + count <= file.bytes.count,
-            "\(name) has \(file.bytes.count) bytes; \(count) at \(offset) were asked for")
+            "\(name) has \(file.bytes.count) bytes; \(count) at \(offset) were requested")
     }
 
     func missing(_ name: FileName) -> Violation { Violation(.diskContract, "there is no file \(name)") }
 
-    func demand(_ condition: Bool, _ message: @autoclosure () -> String) throws(Violation) {
+    func require(_ condition: Bool, _ message: @autoclosure () -> String) throws(Violation) {
         if !condition { throw Violation(.diskContract, message()) }
     }
 }

@@ -24,7 +24,7 @@ final class SimulatedFile {
 
     /// Cuts the file to its first `count` bytes.
     func truncate(to count: Int) {
-        check(count <= bytes.count, "a file is only cut shorter")
+        check(count <= bytes.count, "truncation does not grow a file")
         bytes.removeLast(bytes.count - count)
     }
 
@@ -35,7 +35,7 @@ final class SimulatedFile {
 
     /// Flips one bit, to simulate silent corruption.
     func flip(bit: Int) {
-        check(bit >= 0 && bit < bytes.count * 8, "a bit of this file")
+        check(bit >= 0 && bit < bytes.count * 8, "the bit is within the file")
         bytes[bit / 8] ^= 1 << UInt8(bit % 8)
     }
 }

@@ -5,10 +5,10 @@ import Node
 final class Link {
     /// An endpoint.
     enum End {
-        /// A node's end of a client connection. `run` identifies the incarnation.
-        case server(machine: Int, run: UInt64, id: ConnectionID)
-        /// A node's end of a peer connection. `run` identifies the incarnation.
-        case peer(machine: Int, run: UInt64, id: PeerLinkID)
+        /// A node's end of a client connection. `generation` identifies the incarnation.
+        case server(machine: Int, generation: UInt64, id: ConnectionID)
+        /// A node's end of a peer connection. `generation` identifies the incarnation.
+        case peer(machine: Int, generation: UInt64, id: PeerLinkID)
         /// A client.
         case client(Int)
         /// Closed at this end, or its process is gone.
@@ -42,16 +42,16 @@ final class Link {
     /// The client has sent QUIT.
     var hasQuit = false
     /// The ACL users that the client has tried to log in as (`ACLWorkload`).
-    var passes: [Int] = []
+    var users: [Int] = []
     /// Whether the connection has accessed data. Until then, a node in trouble may answer AUTH from its local users
     /// (docs/internals/access.md), and a node without users closes the connection.
     var isAccepted = false
     /// The node wants to be notified when its output has been sent up to this offset.
-    var awaitedPlace: Int?
+    var awaitedOffset: Int?
     /// The node wants this connection closed once its output has been sent.
     var closesAfterOutput = false
 
-    enum Use { case any, waits, listens }
+    enum Use { case any, waits, subscribes }
     /// Whether the client blocks on elements, subscribes, or does neither.
     var use = Use.any
 

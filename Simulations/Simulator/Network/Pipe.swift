@@ -26,7 +26,7 @@ struct Pipe {
 
     /// Sends bytes.
     mutating func send(_ bytes: [UInt8], due: Instant) {
-        check(endsAt == nil, "nothing is sent on a stream that has ended")
+        check(endsAt == nil, "no data is sent on a closed stream")
         check(!bytes.isEmpty, "a chunk holds bytes")
         lastDue = max(lastDue, due)
         inFlight += bytes.count

@@ -28,7 +28,7 @@ final class SimulatedNetwork: Component {
     func drawRoundTrip() -> Nanoseconds { Nanoseconds(random.duration(in: options.delay).rawValue * 2) }
 
     /// The extra delay for data that `side` sends now.
-    private func lateness(of link: Link, from side: Int) -> Nanoseconds {
+    private func extraDelay(of link: Link, from side: Int) -> Nanoseconds {
         guard let from = link.machines[side], let slow = machines[from].slowLink, slow.to == link.machines[1 - side],
             time < slow.until
         else { return Nanoseconds(0) }
@@ -38,14 +38,14 @@ final class SimulatedNetwork: Component {
     /// Sends bytes. They are dropped if the receiver has closed its end.
     func transmit(_ bytes: [UInt8], on link: Link, from side: Int) {
         if link.pipes[side].endsAt != nil || link.ends[1 - side].isGone || bytes.isEmpty { return }
-        link.pipes[side].send(bytes, due: time + delay(of: link) + lateness(of: link, from: side))
+        link.pipes[side].send(bytes, due: time + delay(of: link) + extraDelay(of: link, from: side))
         scheduleArrival(link, side: side)
     }
 
     func delay(of link: Link) -> Nanoseconds {
         var delay = link.delay.rawValue * 3 / 4 + random.next(below: link.delay.rawValue / 2 + 1)
         // Subscribers get no long delays: a named subscriber is resent only the last 50 ms before its disconnect was detected.
-        if random.chance(1, in: options.lateOneIn), link.use != .listens {
+        if random.chance(1, in: options.lateOneIn), link.use != .subscribes {
             delay *= 1 + random.next(below: options.lateFactor)
         }
         if link.machines[0] != nil && link.machines[1] != nil { delay *= slowness }
@@ -110,8 +110,8 @@ final class SimulatedNetwork: Component {
     func noticeEnd(_ number: Int, side: Int, _ endpoint: some ClientEndpoint) throws(Violation) {
         guard let link = links[number] else { return }
         switch link.ends[side] {
-        case .server(let machine, let run, _), .peer(let machine, let run, _):
-            if machines[machine].run == run {
+        case .server(let machine, let generation, _), .peer(let machine, let generation, _):
+            if machines[machine].generation == generation {
                 world.post(.closed(link, side: side), to: machines[machine])
             } else {
                 link.ends[side] = .gone
@@ -145,11 +145,11 @@ final class SimulatedNetwork: Component {
         let isBlocked = partition.blocksEitherWay(machine.index, target)
         let span = random.duration(in: options.delay).rawValue * 2 * slowness
         let wait = isBlocked ? Nanoseconds(span + 100_000_000 + random.next(below: 400_000_000)) : Nanoseconds(span)
-        world.queue.schedule(.dialled(from: machine.index, run: machine.run, to: target), at: time + wait)
+        world.queue.schedule(.dialled(from: machine.index, generation: machine.generation, to: target), at: time + wait)
     }
 
-    func dialled(from machine: Machine, run: UInt64, to target: Machine) {
-        guard machine.run == run, machine.isUp else { return }
+    func dialled(from machine: Machine, generation: UInt64, to target: Machine) {
+        guard machine.generation == generation, machine.isUp else { return }
         if partition.blocksEitherWay(machine.index, target.index) {
             return world.post(.peerDialFailed(to: target.id, reason: "no answer"), to: machine)
         }
@@ -158,8 +158,8 @@ final class SimulatedNetwork: Component {
         }
         // The link ids are assigned when the nodes handle these inputs (`adopt`).
         let link = open([
-            .peer(machine: machine.index, run: machine.run, id: PeerLinkID(0)),
-            .peer(machine: target.index, run: target.run, id: PeerLinkID(0)),
+            .peer(machine: machine.index, generation: machine.generation, id: PeerLinkID(0)),
+            .peer(machine: target.index, generation: target.generation, id: PeerLinkID(0)),
         ])
         world.post(.peerDialled(link, to: target.id), to: machine)
         world.post(.peerAccepted(link), to: target)
@@ -242,7 +242,7 @@ final class SimulatedNetwork: Component {
     func breakSomeBlocked() {
         for case let link? in links where isBlocked(link, side: 0) || isBlocked(link, side: 1) {
             if world.faultRandom.chance(1, in: 2) {
-                world.queue.schedule(.reset(link: link.number), at: time + world.faultSpan())
+                world.queue.schedule(.reset(link: link.number), at: time + world.drawFaultDuration())
             }
         }
     }
@@ -279,7 +279,7 @@ final class SimulatedNetwork: Component {
     }
 
     /// Isolates each of these machines, and drops the data in flight on their peer connections.
-    func separate(_ alone: [Int]) {
+    func isolate(_ alone: [Int]) {
         var fresh = [[Bool]](repeating: [Bool](repeating: false, count: machines.count), count: machines.count)
         for one in alone {
             for other in machines.indices where other != one {
@@ -288,12 +288,12 @@ final class SimulatedNetwork: Component {
             }
         }
         partition.replace(with: fresh)
-        for one in alone { cutOff(one) }
+        for one in alone { dropPeerConnections(one) }
         rescheduleArrivals()
     }
 
     /// Breaks all of a machine's peer connections and drops all data in flight.
-    func cutOff(_ machine: Int) {
+    func dropPeerConnections(_ machine: Int) {
         for case let link? in links where link.machines[0] != nil && link.machines.contains(machine) {
             for side in 0...1 { link.pipes[side].cut(after: 0) }
             reset(link)

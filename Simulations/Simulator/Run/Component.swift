@@ -12,7 +12,7 @@ class Component {
     final var phase: Phase { world.phases.current }
     final var machines: [Machine] { world.machines }
     final var clients: [Client] { world.clients }
-    final var beginning: Beginning? { world.beginning }
+    final var startingPoint: StartingPoint? { world.startingPoint }
 
     /// Adds a line to the trace.
     final func note(_ line: @autoclosure () -> String) { if world.tracer != nil { world.note(line()) } }

@@ -1,17 +1,17 @@
 import Base
 
-/// The events of a run. Machines, links and clients are identified by index, and `run` is a machine's `Machine.run`.
+/// The events of a run. Machines, links and clients are identified by index, and `generation` is a machine's `Machine.generation`.
 enum Event: Sendable {
     /// A node runs one iteration of its event loop.
     case turn(machine: Int)
     /// A node's timer may have expired.
-    case wake(machine: Int, run: UInt64)
+    case wake(machine: Int, generation: UInt64)
     /// A disk operation completes.
-    case disk(machine: Int, run: UInt64, number: UInt64)
+    case disk(machine: Int, generation: UInt64, number: UInt64)
     /// The next chunk that `side` sent arrives, or the end of its stream.
     case arrive(link: Int, side: Int)
     /// An attempt to connect to a peer completes.
-    case dialled(from: Int, run: UInt64, to: Int)
+    case dialled(from: Int, generation: UInt64, to: Int)
     /// One side detects by timeout that its connection is broken.
     case broken(link: Int, side: Int)
     /// A connection breaks.
@@ -20,15 +20,15 @@ enum Event: Sendable {
     case client(Int, epoch: UInt64)
     /// A client's attempt to connect to a node completes.
     case clientDialled(Int, epoch: UInt64, machine: Int)
-    case restart(machine: Int, run: UInt64)
+    case restart(machine: Int, generation: UInt64)
     /// The next fault is due.
     case fault
     /// A fault strikes that was triggered by a log line or a fork.
-    case ambush
-    /// Checks whether a bare quorum has elected a leader (`Calm`).
-    case calm
-    /// An isolated leader crashes and stays down for a long time (`FaultKind.exileLeader`).
-    case banish
+    case triggeredFault
+    /// Checks whether a bare quorum has elected a leader (`LivenessPhase`).
+    case livenessCheck
+    /// An isolated leader crashes and stays down for a long time (`FaultKind.deposeLeader`).
+    case crashDeposedLeader
     /// A partition heals, unless a newer one has replaced it.
     case heal(partition: UInt64)
     /// A disk returns to its normal speed.
@@ -36,14 +36,14 @@ enum Event: Sendable {
     /// This disk becomes the slow one in a timed run.
     case diskSlows(machine: Int)
     /// A full disk has free space again.
-    case diskHasRoom(machine: Int)
+    case diskSpaceFreed(machine: Int)
     case networkRecovers
     /// A slow client resumes reading.
     case readerRecovers(link: Int)
     /// A machine fails, as scheduled by an earlier fault.
-    case strike(machine: Int, run: UInt64)
+    case fail(machine: Int, generation: UInt64)
     /// A machine loses power, and all data in flight on its peer connections is lost.
-    case sever(machine: Int, run: UInt64)
+    case powerOff(machine: Int, generation: UInt64)
     /// Checks whether the current phase is over.
     case phase
 }

@@ -24,28 +24,28 @@ final class PhaseController: Component {
         super.init(world)
     }
 
-    private static let lookEvery = Nanoseconds.milliseconds(20)
+    private static let pollInterval = Nanoseconds.milliseconds(20)
 
     func advancePhase() throws(Violation) {
         switch phase {
         case .safety:
-            if activeFaults.calm != nil { return world.queue.schedule(.phase, at: time + Self.lookEvery) }
+            if activeFaults.livenessPhase != nil { return world.queue.schedule(.phase, at: time + Self.pollInterval) }
             try injector.heal()
             enter(.answering)
-            for client in clients { client.putsBefore = workloads.blocking.pushCount }
+            for client in clients { client.pushesBefore = workloads.blocking.pushCount }
         case .answering:
             if clients.allSatisfy(\.isRetired) { enter(.silent) }
             // A client without a timeout may be waiting at a removed node that cannot learn of its removal.
             if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
-                try checkers.members.endStrays()
+                try checkers.members.stopOrphanedNodes()
             }
-            try workloads.blocking.lookForForgotten()
+            try workloads.blocking.checkStarvedConsumers()
         case .silent:
-            try checkers.members.endStrays()
+            try checkers.members.stopOrphanedNodes()
             // A node that was asked to stop just before the healing may still be stopping or restarting.
-            if time >= workloads.expiry.expiries.lastEnd + expirySlack && checkers.members.everybodyIsBack {
+            if time >= workloads.expiry.expiries.lastEnd + expirySlack && checkers.members.allMembersAreRunning {
                 for machine in machines where machine.isUp {
-                    connections.connect(world.addClient(.auditor(machine: machine.index), isPatient: true))
+                    connections.connect(world.addClient(.auditor(machine: machine.index), waitsForever: true))
                 }
                 checkers.snapshots.askForLastSnapshot()
                 enter(.auditing)
@@ -56,7 +56,7 @@ final class PhaseController: Component {
         }
         if phase == .over { return }
         if isStuck { throw overdue() }
-        world.queue.schedule(.phase, at: time + Self.lookEvery)
+        world.queue.schedule(.phase, at: time + Self.pollInterval)
     }
 
     private func enter(_ next: Phase) {
@@ -80,25 +80,25 @@ final class PhaseController: Component {
         let nodes = machines.compactMap(\.node)
         guard let first = nodes.first else { return true }
         let raft = first.raft
-        world.unsettled = ""
+        world.unsettledReason = ""
         for node in nodes {
             let other = node.raft
             if other.appliedIndex != other.lastIndex || other.lastIndex != raft.lastIndex { return false }
             // A command with an unknown outcome may have set a TTL late, but the key must still expire.
             if !workloads.keys.initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
-                world.unsettled = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a time to live"
+                world.unsettledReason = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a TTL"
                 return false
             }
         }
         if !checkers.divergence.replicasAreRepaired { return false }
         if try !checkers.snapshots.snapshotsAreOver() {
-            world.unsettled = "a snapshot does not end"
+            world.unsettledReason = "a snapshot is still open"
             return false
         }
-        if !workloads.blocking.workIsOver { return false }
-        if try !workloads.pubSub.judgeListening() { return false }
-        if !workloads.caching.keptIsTrue || !checkers.budgets.nothingIsLeft { return false }
-        try checkers.snapshots.judgeParts()
+        if !workloads.blocking.allConsumersAreDone { return false }
+        if try !workloads.pubSub.checkSubscriptions() { return false }
+        if !workloads.caching.cachesAreCurrent || !checkers.budgets.hasNoLeaks { return false }
+        try checkers.snapshots.checkParts()
         try checkers.state.compareFinalStates()
         try checkers.raft.compareAllLogs()
         return true
@@ -109,7 +109,7 @@ final class PhaseController: Component {
             "node \($0.id) has applied \($0.raft.appliedIndex) of \($0.raft.lastIndex) in term \($0.raft.term)"
         }
         if phase == .settling {
-            let reasons = world.unsettled.isEmpty ? states : [world.unsettled] + states
+            let reasons = world.unsettledReason.isEmpty ? states : [world.unsettledReason] + states
             return Violation(.convergence, reasons.joined(separator: "; "))
         }
         let waiting = clients.filter { !$0.waiting.isEmpty }.map { client in
@@ -117,7 +117,7 @@ final class PhaseController: Component {
             return "client \(client.index) at \(node) waits for \(client.waiting.count) replies since \(seconds(client.sentAt))"
         }
         let reasons = (workloads.keys.initial.isUndecided ? ["no entry of a new term is applied"] : waiting) + states
-        return Violation(.liveness, "\(phase) does not end: " + reasons.joined(separator: "; "))
+        return Violation(.liveness, "the \(phase) phase is stuck: " + reasons.joined(separator: "; "))
     }
 
     func finalStatistics() -> RunStatistics {

@@ -5,10 +5,10 @@ extension RunOptions {
     /// Half of the runs compare digests often, which must never raise an alarm by itself. Some of those also corrupt replicas.
     mutating func drawDigestChecks() {
         var random = RandomGenerator(seed: seed ^ 0x6469_6765_7374)
-        guard promptness == nil, random.chance(1, in: 2) else { return }
+        guard latencyBound == nil, random.chance(1, in: 2) else { return }
         digestCheckInterval = .milliseconds(random.choice(of: [200, 1_000]))
         // A repair needs a majority for one digest, so all voters must come back in the end, and their number must be odd.
-        let losesVoters = disksRot || changesMembers || faultWeights.contains { FaultKind.losses.contains($0.kind) }
+        let losesVoters = corruptsDisks || changesMembers || faultWeights.contains { FaultKind.losses.contains($0.kind) }
         guard nodeCount >= 3, nodeCount % 2 == 1, !losesVoters, !faultWeights.isEmpty, random.chance(1, in: 2) else { return }
         faultWeights.append((.corruptReplica, max(1, faultWeights.reduce(0) { $0 + $1.weight } / 3)))
         // The snapshot checks would reject replicas that differ.
@@ -24,11 +24,13 @@ extension RunOptions {
     /// whether eviction finishes.
     mutating func drawMemoryLimits() {
         var random = RandomGenerator(seed: seed ^ 0x6D65_6D6F_7279)
-        guard promptness == nil, random.chance(1, in: 6) else { return }
+        guard latencyBound == nil, random.chance(1, in: 6) else { return }
         // Eviction could remove the key by which a corrupted replica is recognized.
         if faultWeights.contains(where: { $0.kind == .corruptReplica }) { return }
-        (streamerCount, expiryClientCount, guestCount, jugglerCount, scans) = (0, 0, 0, 0, false)
-        (producerCount, consumerCount, bankerCount, listenerCount, keeperCount, readingKeeperCount) = (0, 0, 0, 0, 0, 0)
+        (streamerCount, expiryClientCount, aclUserCount, mixedClientCount, scans) = (0, 0, 0, 0, false)
+        (producerCount, consumerCount, bankClientCount, subscriberCount, cachingClientCount, readOnlyCachingClientCount) = (
+            0, 0, 0, 0, 0, 0
+        )
         generatorCount = 2
         // The keys of the workers have no TTL, so only the allkeys policies would evict them.
         evictionPolicies = EvictionPolicy.allCases.filter { $0 == .noEviction || $0.isVolatile }

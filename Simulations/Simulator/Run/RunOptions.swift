@@ -5,14 +5,14 @@ import DistributedSnapshot
 import Node
 import Storage
 
-/// The kinds of stateful clients. Workers push and block on elements, bankers transfer amounts between accounts, listeners
-/// subscribe to channels, and keepers cache what they read (CLIENT TRACKING).
-struct Crowd: OptionSet {
+/// The kinds of stateful clients. Blocking clients push and pop elements, bank clients transfer amounts between accounts,
+/// subscribers receive messages, and caching clients use CLIENT TRACKING.
+struct StatefulClientKinds: OptionSet {
     let rawValue: UInt8
-    static let workers = Crowd(rawValue: 1)
-    static let bankers = Crowd(rawValue: 2)
-    static let listeners = Crowd(rawValue: 4)
-    static let keepers = Crowd(rawValue: 8)
+    static let blocking = StatefulClientKinds(rawValue: 1)
+    static let bank = StatefulClientKinds(rawValue: 2)
+    static let subscribers = StatefulClientKinds(rawValue: 4)
+    static let caching = StatefulClientKinds(rawValue: 8)
 }
 
 /// The configuration of a run, drawn from its seed. Rare code paths are enabled at random, so many seeds cover their
@@ -59,7 +59,7 @@ package struct RunOptions: Sendable {
     /// Bytes in flight in one direction of a connection.
     package var capacity: Int
     /// One chunk in this many is split before the node reads it.
-    package var piecesOneIn: UInt64
+    package var splitsOneIn: UInt64
 
     // The clients.
     package var clientCount: Int
@@ -71,45 +71,45 @@ package struct RunOptions: Sendable {
     /// Clients that send generated commands of all families (`CommandGenerator`).
     package var generatorCount: Int
     /// They also set values of up to this size, which gives frames of several blocks and state files of several chunks.
-    var ballastBytes = 0
+    var largeValueBytes = 0
     /// Whether one client scans a collection while changing it.
     package var scans: Bool
     /// The numbers of producers, of blocking consumers, and of the keys that they share.
     package var producerCount = 0
     package var consumerCount = 0
-    package var workPlaces = 2
+    package var blockingKeyCount = 2
     /// Clients that transfer amounts between accounts in transactions (`BankWorkload`).
-    package var bankerCount = 0
+    package var bankClientCount = 0
     /// Whether they send more WATCH commands before their transaction.
     var watchesInSteps = false
     /// Clients that subscribe to channels.
-    package var listenerCount = 0
+    package var subscriberCount = 0
     /// Clients that cache what they read (CLIENT TRACKING).
-    package var keeperCount = 0
+    package var cachingClientCount = 0
     /// Additional caching clients that never write. Their connections survive events that close those of writers.
-    package var readingKeeperCount = 0
+    package var readOnlyCachingClientCount = 0
     /// Clients that log in as ACL users that are being created and revoked.
-    var guestCount = 0
+    var aclUserCount = 0
     /// Whether generated commands also run inside transactions and scripts.
-    var wrapsDrawn = false
+    var wrapsGenerated = false
     /// Clients that combine several features (`MixedWorkload`).
-    var jugglerCount = 0
-    var hasScripts: Bool { bankerCount > 0 || wrapsDrawn || jugglerCount > 0 }
+    var mixedClientCount = 0
+    var hasScripts: Bool { bankClientCount > 0 || wrapsGenerated || mixedClientCount > 0 }
     /// Whether workers occasionally send QUIT and wait for the connection to close.
     var clientsQuit = false
     /// Whether a crashed process's last write may stay in the page cache until a power loss.
     var cachesWrites = false
     /// Whether new leaders are asked for a membership change immediately.
-    var rushesChanges = false
+    var changesMembersAtElection = false
     /// Whether clients mostly connect to the leader, as Sentinel-aware clients do.
-    var seeksLeader = false
+    var prefersLeader = false
     /// Whether clients send PTTL.
-    var asksLifetimes = false
+    var sendsPTTL = false
     /// Clients that set and read keys with a TTL.
     package var expiryClientCount = 1
     /// Clients that send without waiting for replies: their number, their pipeline depth and the pause between sends.
     package var streamerCount = 0
-    package var streamAhead = 1
+    package var streamDepth = 1
     package var streamPause = Nanoseconds.milliseconds(5)
     /// One in this many commands of a worker is a transaction; 0 for none.
     package var transactionsOneIn: UInt64 = 0
@@ -124,10 +124,10 @@ package struct RunOptions: Sendable {
     /// Whether some consumers have slow connections with a tiny window.
     var hasSlowConsumers = false
     /// For a timed run: the latency bound for replies and messages, and whether one disk at a time is slower than the bound.
-    var promptness: Nanoseconds?
+    var latencyBound: Nanoseconds?
     var hasSlowDisk = false
     /// A client's reply timeout, after which it closes the connection. Some clients have none.
-    package var patience: ClosedRange<Nanoseconds>
+    package var replyTimeout: ClosedRange<Nanoseconds>
 
     // The faults.
     package var faultInterval: Nanoseconds
@@ -139,11 +139,11 @@ package struct RunOptions: Sendable {
     /// One fault in this many coincides with another; 0 for none.
     package var coincidesOneIn: UInt64 = 0
     /// One fault in this many waits until a node logs a message, so that it hits rare, short-lived states; 0 for none.
-    package var lurksOneIn: UInt64 = 0
+    package var logTriggeredOneIn: UInt64 = 0
     /// Whether the driver sometimes flushes a client's output unasked, as a real one does after any socket event.
     var wakesSpuriously = false
     /// Whether a minority of disks may suffer bit rot.
-    package var disksRot: Bool
+    package var corruptsDisks: Bool
     /// One state file or snapshot part in this many is corrupt as soon as it is written; 0 for none.
     package var filesLostOneIn: UInt64 = 0
     /// The policies that clients set along with `maxmemory`; empty in a run without memory limits.
@@ -173,11 +173,12 @@ package struct RunOptions: Sendable {
     /// Draws the options of a run. An argument overrides its option without changing the other draws.
     ///
     /// - Parameters:
-    /// - crowd: forces stateful clients, which otherwise one run in three has.
-    /// - isHarsh: allows storms and the faults in `FaultKind.harsh`.
+    /// - statefulClients: forces stateful clients, which otherwise one run in three has.
+    /// - allowsStress: allows high-churn runs and the faults in `FaultKind.stress`.
     package init(
-        seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil, crowd: Bool = false,
-        isHarsh: Bool = true
+        seed: UInt64, nodeCount: Int? = nil, duration: Nanoseconds? = nil, planted: PlantedFault? = nil,
+        statefulClients: Bool = false,
+        allowsStress: Bool = true
     ) {
         var random = Randomness(seed: seed).generator(for: .options)
         self.seed = seed
@@ -219,7 +220,7 @@ package struct RunOptions: Sendable {
         lateOneIn = random.choice(of: [20, 200, 1_000_000])
         lateFactor = random.choice(of: [10, 100])
         capacity = random.choice(of: [2_000, 1 << 16, 1 << 20])
-        piecesOneIn = random.choice(of: [2, 8, 100])
+        splitsOneIn = random.choice(of: [2, 8, 100])
         clientCount = random.choice(of: [3, 5, 8, 12])
         thinkTime = .milliseconds(random.choice(of: [5, 20, 60]))
         pipelineMax = random.choice(of: [1, 4, 16])
@@ -231,7 +232,7 @@ package struct RunOptions: Sendable {
         // Scans.
         var scanning = RandomGenerator(seed: seed ^ 0x7363_616E_7321)
         scans = scanning.chance(1, in: 3) || planted == .hideScanned
-        patience = .milliseconds(random.choice(of: [200, 1000]))...Nanoseconds.milliseconds(3_000)
+        replyTimeout = .milliseconds(random.choice(of: [200, 1000]))...Nanoseconds.milliseconds(3_000)
         faultInterval = .milliseconds(random.choice(of: [60, 150, 400, 1_000]))
         faultDuration = .milliseconds(random.choice(of: [100, 400, 1_200]))
         faultWeights = RunOptions.drawWeights(&random)
@@ -253,10 +254,10 @@ package struct RunOptions: Sendable {
         }
         if planted == .trustForgetful {
             self.nodeCount = nodeCount ?? 3
-            faultWeights = [(.forgottenCopy, 4), (.emptyDisk, 1), (.crashNode, 1)]
+            faultWeights = [(.lostCopy, 4), (.emptyDisk, 1), (.crashNode, 1)]
         }
         if planted == .trustOwnClock { faultWeights = [(.wallJump, 2), (.crashNode, 1)] }
-        disksRot = random.chance(1, in: 10) || planted == .trimTooFar
+        corruptsDisks = random.chance(1, in: 10) || planted == .trimTooFar
         reportsOwnCloses = random.chance(1, in: 2)
         // Scripts.
         var scripting = RandomGenerator(seed: seed ^ 0x7363_7269_7074)
@@ -271,34 +272,34 @@ package struct RunOptions: Sendable {
         if stateFiles.retryDelay >= stallBound { filesLostOneIn = 0 }
         var snapshotRandom = Randomness(seed: seed).generator(for: .snapshots)
         let drawsSnapshots = snapshotRandom.chance(1, in: 2)
-        let plantsInCuts = planted?.isOfSnapshots == true || planted?.isOfRestoring == true
+        let plantsInCuts = planted?.isInSnapshots == true || planted?.isInRestoring == true
         takesSnapshots = drawsSnapshots || plantsInCuts
         // Other planted bugs must be found directly, not through their consequences in a restored cluster.
-        continuesFromCuts = planted?.isOfRestoring ?? true
+        continuesFromCuts = planted?.isInRestoring ?? true
         snapshotInterval = .milliseconds(snapshotRandom.choice(of: [20, 100, 400]))
         snapshots = RunOptions.drawSnapshots(&snapshotRandom)
         // A run with a planted bug has stateful clients only if it needs them, so that the intended checker finds the bug.
-        let needed = planted?.crowd ?? []
-        if planted == nil ? crowd || seed % 3 == 0 : !needed.isEmpty { drawCrowd(needed) }
+        let needed = planted?.statefulClients ?? []
+        if planted == nil ? statefulClients || seed % 3 == 0 : !needed.isEmpty { drawStatefulClients(needed) }
         // Membership changes.
         var joining = RandomGenerator(seed: seed ^ 0x6A6F_696E_696E_67)
         let changes = !faultWeights.isEmpty && joining.chance(1, in: 4)
-        if planted == nil ? changes : planted?.isOfMembers == true { drawChanges() }
+        if planted == nil ? changes : planted?.needsMembershipChanges == true { drawChanges() }
         // Such a bug does harm only in a short window.
-        if planted?.isOfMembers == true { faultInterval = .milliseconds(50) }
+        if planted?.needsMembershipChanges == true { faultInterval = .milliseconds(50) }
         // Streaming clients would find a planted bug before the intended checker does.
         if planted == nil { drawStreams() }
         mixesReleases = planted == nil && joining.chance(1, in: 4)
-        if planted == nil, isHarsh { drawHarshness(keepsDuration: duration != nil) }
-        if planted == nil, isHarsh { drawDigestChecks() }
-        if planted == nil, isHarsh, !crowd { drawMemoryLimits() }
+        if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
+        if planted == nil, allowsStress { drawDigestChecks() }
+        if planted == nil, allowsStress, !statefulClients { drawMemoryLimits() }
     }
 
     /// Draws the streaming clients, and how often faults coincide.
     private mutating func drawStreams() {
         var random = RandomGenerator(seed: seed ^ 0x7374_7265_616D)
         streamerCount = random.choice(of: [0, 2, 3])
-        streamAhead = random.choice(of: [4, 16, 64])
+        streamDepth = random.choice(of: [4, 16, 64])
         streamPause = .milliseconds(random.choice(of: [2, 5, 20]))
         coincidesOneIn = random.choice(of: [0, 2, 6])
         expiryClientCount = random.choice(of: [1, 3])
@@ -307,33 +308,33 @@ package struct RunOptions: Sendable {
     /// Enables membership changes. Removes data loss faults, and the scripted scenarios, which assume a fixed membership.
     private mutating func drawChanges() {
         changesMembers = true
-        let plots: [FaultKind] = [.figure8, .doubleVote]
-        faultWeights.removeAll { FaultKind.losses.contains($0.kind) || plots.contains($0.kind) }
+        let scenarios: [FaultKind] = [.figure8, .doubleVote]
+        faultWeights.removeAll { FaultKind.losses.contains($0.kind) || scenarios.contains($0.kind) }
         if faultWeights.isEmpty { faultWeights = [(.crashNode, 1), (.crashLeader, 1)] }
         faultWeights.append((.changeMembers, faultWeights.reduce(0) { $0 + $1.weight }))
         faultInterval = min(faultInterval, .milliseconds(400))
-        disksRot = false
+        corruptsDisks = false
         takesSnapshots = false
     }
 
     /// Draws the stateful clients, including at least the `needed` kinds.
-    mutating func drawCrowd(_ needed: Crowd) {
+    mutating func drawStatefulClients(_ needed: StatefulClientKinds) {
         var random = RandomGenerator(seed: seed ^ 0x7761_6974_696E_67)
-        if random.chance(1, in: 2) || needed.contains(.workers) {
+        if random.chance(1, in: 2) || needed.contains(.blocking) {
             producerCount = random.choice(of: [1, 2])
             consumerCount = random.choice(of: [2, 4, 6])
         }
-        workPlaces = random.choice(of: [2, 3, 4])
-        if random.chance(1, in: 2) || needed.contains(.bankers) { bankerCount = random.choice(of: [1, 3]) }
+        blockingKeyCount = random.choice(of: [2, 3, 4])
+        if random.chance(1, in: 2) || needed.contains(.bank) { bankClientCount = random.choice(of: [1, 3]) }
         if planted == .readWithinScript {
             // One client must read just while another client's script is suspended.
-            bankerCount = 8
+            bankClientCount = 8
             thinkTime = .milliseconds(5)
         }
-        if random.chance(1, in: 3) || needed.contains(.listeners) { listenerCount = random.choice(of: [1, 3]) }
+        if random.chance(1, in: 3) || needed.contains(.subscribers) { subscriberCount = random.choice(of: [1, 3]) }
         transactionsOneIn = random.choice(of: [0, 4, 20])
         absentAfter = .milliseconds(random.choice(of: [500, 2_000]))
-        if random.chance(1, in: 3) || needed.contains(.keepers) { keeperCount = random.choice(of: [1, 3]) }
+        if random.chance(1, in: 3) || needed.contains(.caching) { cachingClientCount = random.choice(of: [1, 3]) }
     }
 
     private static func drawSnapshots(_ random: inout RandomGenerator) -> SnapshotOptions {
@@ -395,7 +396,9 @@ package struct RunOptions: Sendable {
             random.permute(&kinds)
             return kinds.prefix(2 + random.index(below: 3)).map { ($0, 1) }
         case 4, 6:
-            return [(.figure8, 5), (.doubleVote, 4), (.huntLeaders, 2), (.crashLeader, 1), (.resetLink, 1), (.isolateLeader, 1)]
+            return [
+                (.figure8, 5), (.doubleVote, 4), (.failEachLeader, 2), (.crashLeader, 1), (.resetLink, 1), (.isolateLeader, 1),
+            ]
         case 5:
             return [(.crashAfterReply, 4), (.crashAll, 2), (.crashNode, 1), (.slowDisk, 1)]
         default:

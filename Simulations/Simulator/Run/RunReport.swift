@@ -20,7 +20,7 @@ package struct RunStatistics: Equatable, Sendable {
     package var scans = 0
     /// Elements delivered to blocked clients, those redelivered after a node crash, and clients seen leaving a wait queue.
     package var given = 0
-    package var givenAgain = 0
+    package var redelivered = 0
     package var served = 0
     /// Transactions of the bank clients, and those aborted because a watched key had changed.
     package var transactions = 0
@@ -43,7 +43,7 @@ package struct RunStatistics: Equatable, Sendable {
     package var framesInFlight = 0
     /// Clusters that were restored from this run's snapshots, and clusters that were resumed from them.
     package var restored = 0
-    package var ranOn = 0
+    package var resumed = 0
     /// Keys for which the linearizability checker reached its step limit.
     package var undecided = 0
     /// Machines that restarted with data loss.
@@ -53,7 +53,7 @@ package struct RunStatistics: Equatable, Sendable {
     /// Committed membership changes.
     package var memberChanges = 0
     /// How often a disk from an older incarnation was restored while the only other node with some entry went down.
-    package var olderRuns = 0
+    package var olderDisks = 0
     /// State files written, and state files installed by lagging nodes.
     package var stateFiles: UInt64 = 0
     package var installs: UInt64 = 0
@@ -83,19 +83,19 @@ package struct RunReport: Sendable {
         var text = "seed \(seed): \(violation == nil ? "ok" : "FAILED") \(hash) \(nodeCount) nodes, \(seconds(endedAt)), "
         text +=
             "\(s.events) events, \(s.operations) operations (\(s.acknowledged) answered, \(s.unknown) unknown, \(s.refused) refused), "
-        text += "\(s.drawn) drawn, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
+        text += "\(s.drawn) generated, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
         if s.corruptions > 0 { text += ", \(s.corruptions) replicas corrupted" }
-        if s.losses > 0 { text += ", \(s.losses) came back with less" }
-        if s.memberChanges > 0 { text += ", \(s.memberChanges) changes of the members" }
-        if s.olderRuns > 0 { text += " (\(s.olderRuns) of them with a copy of an older run, and alone)" }
+        if s.losses > 0 { text += ", \(s.losses) data losses" }
+        if s.memberChanges > 0 { text += ", \(s.memberChanges) membership changes" }
+        if s.olderDisks > 0 { text += " (\(s.olderDisks) older disk copies restored)" }
         if s.snapshots > 0 {
             text += ", \(s.snapshots) snapshots (\(s.completeSnapshots) complete, \(s.strictSnapshots) strict, "
-            text += "\(s.framesInFlight) frames in flight, \(s.restored) restored, \(s.ranOn) ran on)"
+            text += "\(s.framesInFlight) frames in flight, \(s.restored) restored, \(s.resumed) resumed)"
         }
         if s.scans > 0 { text += ", \(s.scans) scans" }
-        if s.given > 0 { text += ", \(s.given) elements given (\(s.givenAgain) again)" }
+        if s.given > 0 { text += ", \(s.given) elements delivered (\(s.redelivered) redelivered)" }
         if s.transactions > 0 {
-            text += ", \(s.transactions) transfers (\(s.lostWatches) watches lost, \(s.scriptsEnded) scripts ended)"
+            text += ", \(s.transactions) transfers (\(s.lostWatches) aborted by WATCH, \(s.scriptsEnded) scripts killed)"
         }
         if s.messages > 0 { text += ", \(s.messages) messages" }
         if s.invalidations > 0 { text += ", \(s.invalidations) invalidations" }
@@ -117,7 +117,7 @@ package struct RunReport: Sendable {
             ("turns", s.turns), ("operations", UInt64(s.operations)), ("answered", UInt64(s.acknowledged)),
             ("unknown", UInt64(s.unknown)), ("refused", UInt64(s.refused)), ("entries", s.committed),
             ("drawn", UInt64(s.drawn)), ("drawnErrors", UInt64(s.drawnErrors)), ("scans", UInt64(s.scans)),
-            ("given", UInt64(s.given)), ("givenAgain", UInt64(s.givenAgain)), ("transactions", UInt64(s.transactions)),
+            ("given", UInt64(s.given)), ("givenAgain", UInt64(s.redelivered)), ("transactions", UInt64(s.transactions)),
             ("lostWatches", UInt64(s.lostWatches)), ("scriptsEnded", UInt64(s.scriptsEnded)), ("messages", UInt64(s.messages)),
             ("invalidations", UInt64(s.invalidations)),
             ("elections", UInt64(s.elections)),
@@ -125,7 +125,7 @@ package struct RunReport: Sendable {
             ("digestComparisons", UInt64(s.digestComparisons)), ("refusedStarts", UInt64(s.refusedStarts)),
             ("undecidedKeys", UInt64(s.undecided)), ("snapshots", UInt64(s.snapshots)),
             ("completeSnapshots", UInt64(s.completeSnapshots)), ("strictSnapshots", UInt64(s.strictSnapshots)),
-            ("framesInFlight", UInt64(s.framesInFlight)), ("restored", UInt64(s.restored)), ("ranOn", UInt64(s.ranOn)),
+            ("framesInFlight", UInt64(s.framesInFlight)), ("restored", UInt64(s.restored)), ("ranOn", UInt64(s.resumed)),
             ("memberChanges", UInt64(s.memberChanges)),
             ("stateFiles", s.stateFiles), ("installs", s.installs),
         ]

@@ -23,7 +23,7 @@ package final class Simulation {
     private var steps: UInt64 = 0
     /// The step at which each coverage mark was first reached, in the order of `Situation.takeMet`; nil if no fault could strike
     /// then.
-    package private(set) var moments: [UInt64?] = []
+    package private(set) var markSteps: [UInt64?] = []
 
     /// If set, receives a trace line for each event.
     package var tracer: ((String) -> Void)? {
@@ -33,10 +33,12 @@ package final class Simulation {
 
     /// Sets up the run that `options` describe.
     ///
-    /// - Parameter beginning: the initial contents of the disks; by default they are empty.
-    package init(_ options: RunOptions, from beginning: Beginning? = nil) {
-        check(beginning.map { $0.nodeCount == options.nodeCount } ?? true, "a run has the nodes that it begins with")
-        world = World(options, beginning: beginning)
+    /// - Parameter startingPoint: the initial contents of the disks; by default they are empty.
+    package init(_ options: RunOptions, from startingPoint: StartingPoint? = nil) {
+        check(
+            startingPoint.map { $0.nodeCount == options.nodeCount } ?? true,
+            "the options and the starting point have the same number of nodes")
+        world = World(options, startingPoint: startingPoint)
         network = SimulatedNetwork(world)
         activeFaults = ActiveFaults(world)
         let factory = MachineFactory(world, network: network, activeFaults: activeFaults)
@@ -105,8 +107,8 @@ package final class Simulation {
             try begin()
             while world.phases.current != .over { try step() }
             try workloads.keys.checkHistory()
-            try workloads.blocking.judgeWork()
-            try workloads.bank.judgeBank()
+            try workloads.blocking.checkDeliveries()
+            try workloads.bank.checkBank()
             for machine in world.machines { try checkers.state.readStateFile(of: machine) }
         } catch {
             violation = error
@@ -142,7 +144,7 @@ package final class Simulation {
 
     /// Processes the next event.
     func step() throws(Violation) {
-        guard let next = world.queue.next() else { unreachable("something is always about to happen") }
+        guard let next = world.queue.next() else { unreachable("the event queue is never empty") }
         check(next.time >= world.time, "time does not go back")
         world.time = next.time
         world.statistics.events += 1
@@ -151,8 +153,8 @@ package final class Simulation {
         try route(next.event)
         steps += 1
         if Simulation.countsCoverage {
-            let mayFork = activeFaults.maySpring && checkers.continuations.startedCount == continued
-            while moments.count < Situation.count { moments.append(mayFork ? steps : nil) }
+            let mayFork = activeFaults.mayInjectFault && checkers.continuations.startedCount == continued
+            while markSteps.count < Situation.count { markSteps.append(mayFork ? steps : nil) }
         }
         if steps == world.options.fork, world.options.variant != 0 { fork() }
     }
@@ -169,16 +171,18 @@ package final class Simulation {
     private func route(_ event: Event) throws(Violation) {
         switch event {
         case .turn(let index):
-            if try nodeDriver.turn(machine(index)) { try liveness.calmIfDue(afterTurnOf: machine(index)) }
-        case .wake(let index, let run): nodeDriver.wake(machine(index), run: run)
-        case .disk(let index, let run, let number): try nodeDriver.diskDone(machine(index), run: run, number: number)
-        case .restart(let index, let run):
-            if activeFaults.calm?.absent.contains(index) == true { return }
-            if machine(index).run == run && !machine(index).isUp && !machine(index).isGone {
+            if try nodeDriver.turn(machine(index)) { try liveness.beginIfDue(afterTurnOf: machine(index)) }
+        case .wake(let index, let generation): nodeDriver.wake(machine(index), generation: generation)
+        case .disk(let index, let generation, let number):
+            try nodeDriver.diskDone(machine(index), generation: generation, number: number)
+        case .restart(let index, let generation):
+            if activeFaults.livenessPhase?.absent.contains(index) == true { return }
+            if machine(index).generation == generation && !machine(index).isUp && !machine(index).isGone {
                 try nodeDriver.start(machine(index))
             }
         case .arrive(let link, let side): try network.arrive(link, side: side, clientDriver)
-        case .dialled(let from, let run, let to): network.dialled(from: machine(from), run: run, to: machine(to))
+        case .dialled(let from, let generation, let to):
+            network.dialled(from: machine(from), generation: generation, to: machine(to))
         case .broken(let link, let side): try network.noticeEnd(link, side: side, clientDriver)
         case .reset(let link): if let link = network.links[link] { network.reset(link) }
         case .heal(let generation): if generation == network.partition.generation { network.healPartition() }
@@ -187,15 +191,17 @@ package final class Simulation {
         case .client(let client, let epoch): try clientDriver.clientTimer(world.clients[client], epoch: epoch)
         case .clientDialled(let client, let epoch, let index):
             clientDriver.clientDialled(world.clients[client], epoch: epoch, machine: machine(index))
-        case .fault: try injector.strikeNext()
-        case .ambush: if activeFaults.maySpring { try injector.strikeDrawn() }
-        case .banish: try injector.banish()
-        case .sever(let index, let run): if machine(index).run == run { try injector.endReign(machine(index)) }
-        case .strike(let index, let run): if machine(index).run == run { try triggers.strikeAtMoment(machine(index)) }
+        case .fault: try injector.injectNext()
+        case .triggeredFault: if activeFaults.mayInjectFault { try injector.injectRandom() }
+        case .crashDeposedLeader: try injector.crashDeposedLeader()
+        case .powerOff(let index, let generation):
+            if machine(index).generation == generation { try injector.crashLeaderAndHeal(machine(index)) }
+        case .fail(let index, let generation):
+            if machine(index).generation == generation { try triggers.failAsScheduled(machine(index)) }
         case .diskSlows(let index): injector.slowDown(machine(index))
         case .diskRecovers(let index): world.recoverDisk(machine(index))
-        case .diskHasRoom(let index): machine(index).disk.capacity = .max
-        case .calm: try liveness.continueCalm()
+        case .diskSpaceFreed(let index): machine(index).disk.capacity = .max
+        case .livenessCheck: try liveness.checkProgress()
         case .phase: try phaseController.advancePhase()
         }
     }
@@ -205,17 +211,17 @@ package final class Simulation {
     /// Switches to the variant's random numbers, and injects a fault. A run that has reached a rare coverage mark is worth more
     /// than a new seed, so `kvsim` replays it up to that step and forks it there.
     private func fork() {
-        world.note("the run leaves the usual course of its seed")
+        world.note("the run forks from its seed")
         world.switchToVariant()
         network.reseed()
-        if !world.options.faultWeights.isEmpty { triggers.ambush() }
+        if !world.options.faultWeights.isEmpty { triggers.scheduleFaultSoon() }
     }
 
     /// A one-line description of a node's state.
     private func describe(_ machine: Machine) -> String {
         guard let raft = machine.node?.raft else { return "node \(machine.id) is down" }
         var text =
-            "node \(machine.id), run \(machine.run): \(raft.role), term \(raft.term), leader \(raft.leader?.rawValue ?? 0), "
+            "node \(machine.id), generation \(machine.generation): \(raft.role), term \(raft.term), leader \(raft.leader?.rawValue ?? 0), "
         text += "log through \(raft.lastIndex), durable \(raft.durableIndex), committed \(raft.commitIndex), "
         text += "applied \(raft.appliedIndex), cached from \(raft.firstCachedIndex)"
         for peer in raft.peers { text += "; \(peer)" }

@@ -7,7 +7,7 @@ import Node
 final class World {
     let options: RunOptions
     /// The state that the run starts from; nil for empty disks.
-    let beginning: Beginning?
+    let startingPoint: StartingPoint?
     /// If set, receives a trace line for each event.
     var tracer: ((String) -> Void)?
     private(set) var randomness: Randomness
@@ -19,14 +19,14 @@ final class World {
     var statistics = RunStatistics()
     var phases: PhaseTracker
     /// Why the run had not settled at the last check, if the logs do not show the reason.
-    var unsettled = ""
+    var unsettledReason = ""
     var machines: [Machine] = []
     private(set) var clients: [Client] = []
     private var plantedBugChances = 0
 
-    init(_ options: RunOptions, beginning: Beginning?) {
+    init(_ options: RunOptions, startingPoint: StartingPoint?) {
         self.options = options
-        self.beginning = beginning
+        self.startingPoint = startingPoint
         randomness = Randomness(seed: options.seed, variant: options.fork == 0 ? options.variant : 0)
         faultRandom = randomness.generator(for: .faults)
         trace = TraceHash(seed: options.seed)
@@ -50,15 +50,15 @@ final class World {
     }
 
     @discardableResult
-    func addClient(_ role: Client.Role, isPatient: Bool) -> Client {
+    func addClient(_ role: Client.Role, waitsForever: Bool) -> Client {
         let index = clients.count
         let client = Client(
             index: index, role: role, random: randomness.generator(for: .clients, of: index),
-            patience: isPatient ? nil : options.patience)
+            replyTimeout: waitsForever ? nil : options.replyTimeout)
         // With tiny fragments or a small proposal window, a large command would take the whole run.
         let pieceBytes = min(options.limits.pieceBytesMax, options.limits.unfragmentedBytesMax)
         if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
-        if beginning != nil { client.tokenPrefix = "\(options.seed)/" }
+        if startingPoint != nil { client.tokenPrefix = "\(options.seed)/" }
         clients.append(client)
         return client
     }
@@ -79,14 +79,14 @@ final class World {
     }
 
     /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.
-    func sabotageNow() -> Bool {
+    func triggersPlantedBug() -> Bool {
         plantedBugChances += 1
         return plantedBugChances > 10 && plantedBugChances % 7 == 0
     }
 
-    func faultSpan() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
+    func drawFaultDuration() -> Nanoseconds { faultRandom.exponential(mean: options.faultDuration) }
 
-    func anyUp() -> Machine? {
+    func drawRunningMachine() -> Machine? {
         let up = machines.filter(\.isUp)
         return up.isEmpty ? nil : faultRandom.choice(of: up)
     }
@@ -97,7 +97,7 @@ final class World {
     }
 
     func scheduleRestart(_ machine: Machine, after span: Nanoseconds) {
-        queue.schedule(.restart(machine: machine.index, run: machine.run), at: time + span)
+        queue.schedule(.restart(machine: machine.index, generation: machine.generation), at: time + span)
     }
 
     /// The workers that are connected to a node.
@@ -133,12 +133,12 @@ final class World {
         let at = max(machine.clock.time(of: deadline), time)
         if at >= machine.wakeAt, machine.wakeAt > time { return }
         machine.wakeAt = at
-        queue.schedule(.wake(machine: machine.index, run: machine.run), at: at)
+        queue.schedule(.wake(machine: machine.index, generation: machine.generation), at: at)
     }
 
     func recoverDisk(_ machine: Machine) {
         for (number, at) in machine.disk.recover(at: time) {
-            queue.schedule(.disk(machine: machine.index, run: machine.run, number: number), at: at)
+            queue.schedule(.disk(machine: machine.index, generation: machine.generation, number: number), at: at)
         }
     }
 
@@ -147,5 +147,7 @@ final class World {
 
     /// A key prefix that is unique to this run. The run may continue an earlier one with the same seed, so the prefix includes
     /// the log's time.
-    func ownName(_ what: String) -> String { "\(what)\(options.seed)" + (beginning.map { "@\($0.wall.microseconds)" } ?? "") }
+    func uniqueName(_ what: String) -> String {
+        "\(what)\(options.seed)" + (startingPoint.map { "@\($0.wall.microseconds)" } ?? "")
+    }
 }

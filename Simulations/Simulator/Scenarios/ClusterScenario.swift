@@ -51,9 +51,11 @@ package final class ClusterScenario {
             case "run": try run(.milliseconds(UInt64(arguments.first ?? "") ?? 0), simulation)
             case "until": try runUntil(arguments, simulation)
             case "crash":
-                for machine in machines(arguments, simulation) { try simulation.crashes.sever(machine, restartAfter: nil) }
+                for machine in machines(arguments, simulation) {
+                    try simulation.crashes.powerOffAndDropData(machine, restartAfter: nil)
+                }
             case "start": for machine in machines(arguments, simulation) { try simulation.nodeDriver.start(machine) }
-            case "isolate": simulation.network.separate(machines(arguments, simulation).map(\.index))
+            case "isolate": simulation.network.isolate(machines(arguments, simulation).map(\.index))
             case "heal": simulation.network.healPartition()
             case "slow": slow(arguments, simulation)
             case "pause": pause(arguments, simulation)
@@ -97,7 +99,7 @@ package final class ClusterScenario {
 
     private func connect(_ arguments: [String], _ simulation: Simulation) {
         guard arguments.count == 3, let machine = machines([arguments[2]], simulation).first else { return }
-        let client = simulation.world.addClient(.scripted, isPatient: true)
+        let client = simulation.world.addClient(.scripted, waitsForever: true)
         client.isRetired = true
         clients[arguments[0]] = client
         simulation.connections.connect(client, to: machine.index)
@@ -131,7 +133,7 @@ package final class ClusterScenario {
             }
         }
         guard isDone, let leader = simulation.world.leader(), let name = arguments.first else {
-            return output.append("nobody leads")
+            return output.append("no leader was elected")
         }
         shownTerm = leader.seen.term
         names[name] = leader.index
@@ -151,7 +153,7 @@ package final class ClusterScenario {
             default: return node.raft.appliedIndex > wanted
             }
         }
-        if !isDone { output.append("it does not come to that") }
+        if !isDone { output.append("timed out") }
         show(simulation)
     }
 
@@ -163,7 +165,7 @@ package final class ClusterScenario {
     // MARK: clients
 
     private func send(_ name: String, _ words: [String], _ simulation: Simulation) {
-        guard let client = clients[name] else { return output.append("nobody is called \(name)") }
+        guard let client = clients[name] else { return output.append("no client is called \(name)") }
         mark = simulation.world.machines.compactMap { $0.node?.raft.lastIndex }.max() ?? .zero
         client.script.append(words.map { Array($0.utf8) })
         simulation.connections.sendScripted(client)
@@ -172,8 +174,8 @@ package final class ClusterScenario {
     /// Shows the replies that clients have received since the last call.
     private func show(_ simulation: Simulation) {
         for (name, client) in clients.sorted(by: { $0.key < $1.key }) {
-            for reply in client.heard { output.append("\(name): \(reply)") }
-            client.heard = []
+            for reply in client.unshownReplies { output.append("\(name): \(reply)") }
+            client.unshownReplies = []
             if client.link != nil {
                 connected.insert(name)
             } else if connected.remove(name) != nil {
@@ -197,6 +199,6 @@ package final class ClusterScenario {
             return [digest.high, digest.low]
         }
         let isSame = isDone && digests.allSatisfy { $0 == digests[0] }
-        output.append("\(nodes.count) nodes \(isSame ? "have applied the same log and hold the same" : "differ")")
+        output.append("\(nodes.count) nodes \(isSame ? "have the same log and state" : "differ")")
     }
 }

@@ -6,7 +6,7 @@ import Storage
 extension RunOptions {
     /// The options for scenarios: no random faults, and constant latencies.
     static func plain(nodes: Int) -> RunOptions {
-        var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000), isHarsh: false)
+        var options = RunOptions(seed: 1, nodeCount: nodes, duration: .milliseconds(1_000_000_000), allowsStress: false)
         options.isScripted = true
         options.raft = RaftOptions(id: NodeID(1))
         options.log = LogOptions(segmentBytes: 64 * 4096)
@@ -19,10 +19,10 @@ extension RunOptions {
         options.wallOffsetMax = 0
         options.delay = .microseconds(100)...Nanoseconds.microseconds(100)
         options.lateOneIn = 1 << 60
-        options.piecesOneIn = 1 << 60
+        options.splitsOneIn = 1 << 60
         options.capacity = 1 << 20
         options.faultWeights = []
-        options.disksRot = false
+        options.corruptsDisks = false
         options.filesLostOneIn = 0
         options.takesSnapshots = false
         options.reportsOwnCloses = false

@@ -7,14 +7,14 @@ import Node
 final class BankWorkload: Component {
     private static let accounts = 4
 
-    private func account(_ number: Int) -> String { "\(world.ownName("bank")).\(number)" }
+    private func account(_ number: Int) -> String { "\(world.uniqueName("bank")).\(number)" }
 
-    private func changes(_ number: Int) -> String { "\(world.ownName("bank")).\(number).changes" }
+    private func changes(_ number: Int) -> String { "\(world.uniqueName("bank")).\(number).changes" }
 
-    private func ordinals(_ client: Client) -> String { "\(world.ownName("bank")).once.\(client.index)" }
+    private func ordinals(_ client: Client) -> String { "\(world.uniqueName("bank")).once.\(client.index)" }
 
-    func buildBankers() {
-        for index in 0..<options.bankerCount { world.addClient(.banker, isPatient: index % 2 == 0) }
+    func addClients() {
+        for index in 0..<options.bankClientCount { world.addClient(.bank, waitsForever: index % 2 == 0) }
     }
 
     // MARK: sending
@@ -32,14 +32,14 @@ final class BankWorkload: Component {
             let id = "\(ordinals(client)).\(client.bank.ordinal)"
             return transaction(once.commands, .once, end: isPlain ? "EXEC" : "KV.ONCE \(id) EXEC")
         }
-        if let sight = client.bank.sight {
+        if let watchedAccount = client.bank.watchedAccount {
             // Delay the transaction with more WATCH commands. They must not reset a watch that has already been triggered.
             if options.watchesInSteps, phase == .safety, client.random.chance(3, in: 4) {
-                return send("WATCH \(world.ownName("bank")).terms", .any)
+                return send("WATCH \(world.uniqueName("bank")).terms", .any)
             }
-            let (from, to) = (sight.account, other(than: sight.account, client))
+            let (from, to) = (watchedAccount.account, other(than: watchedAccount.account, client))
             let amount = 1 + client.random.index(below: 9)
-            let present = sight.replies.first.flatMap(\.wholeNumber) ?? 0
+            let present = watchedAccount.replies.first.flatMap(\.wholeNumber) ?? 0
             let commands = [
                 "GET \(account(from))", "GET \(changes(from))", "SET \(account(from)) \(present - Int64(amount))",
                 "INCR \(changes(from))", "INCRBY \(account(to)) \(amount)", "INCR \(changes(to))",
@@ -51,7 +51,7 @@ final class BankWorkload: Component {
         case 2: send("MGET " + (0..<Self.accounts).map { account($0) }.joined(separator: " "), .bank(.sum))
         case 3...5:
             let watched = client.random.index(below: Self.accounts)
-            client.bank.sight = BankState.Sight(account: watched)
+            client.bank.watchedAccount = BankState.WatchedAccount(account: watched)
             send("WATCH \(account(watched))", .bank(.watching))
             send("GET \(account(watched))", .bank(.seen))
             send("GET \(changes(watched))", .bank(.seen))
@@ -82,7 +82,7 @@ final class BankWorkload: Component {
         }
         let from = client.random.index(below: Self.accounts)
         let to = other(than: from, client)
-        let keys = "\(account(from)) \(changes(from)) \(account(to)) \(changes(to)) \(world.ownName("bank")).time"
+        let keys = "\(account(from)) \(changes(from)) \(account(to)) \(changes(to)) \(world.uniqueName("bank")).time"
         send("EVAL \(Self.transferScript) 5 \(keys) \(1 + client.random.index(below: 9)) \(work)", .bank(.moved))
     }
 
@@ -117,7 +117,7 @@ final class BankWorkload: Component {
         if world.isRefusal(reply) {
             // A transaction must not depend on a WATCH or read that was refused.
             if case .once = step { return }
-            client.bank.sight = nil
+            client.bank.watchedAccount = nil
             return
         }
         if reply.isError("ERR Script killed by user with SCRIPT KILL") {
@@ -132,25 +132,27 @@ final class BankWorkload: Component {
             }
         case .watching:
             if reply != .ok { throw Violation(.reply, "WATCH is answered with \(reply)") }
-        case .seen: client.bank.sight?.replies.append(reply)
+        case .seen: client.bank.watchedAccount?.replies.append(reply)
         case .moved: _ = try results(reply)
         case .sum:
             var seen = try results(reply)
             if options.planted == .readWithinScript, let between = balancesWithinScript { seen = between }
-            try demandSum(seen, "client \(client.index) sees")
+            try requireZeroSum(seen, "client \(client.index) reads")
         case .committed:
-            guard let sight = client.bank.sight else { unreachable("what was read is known until the reply") }
-            client.bank.sight = nil
+            guard let watchedAccount = client.bank.watchedAccount else {
+                unreachable("a watched account is remembered until EXEC is answered")
+            }
+            client.bank.watchedAccount = nil
             world.statistics.transactions += 1
             if reply == .null {
                 world.statistics.lostWatches += 1
                 return
             }
             let now = try results(reply)
-            if Array(now.prefix(2)) != sight.replies {
+            if Array(now.prefix(2)) != watchedAccount.replies {
                 throw Violation(
                     .transaction,
-                    "client \(client.index) watched account \(sight.account), read \(sight.replies), and its transaction went through at "
+                    "client \(client.index) watched account \(watchedAccount.account), read \(watchedAccount.replies), but its transaction executed with "
                         + "\(now.prefix(2))")
             }
         case .once:
@@ -158,7 +160,7 @@ final class BankWorkload: Component {
             if now.first != .integer(Int64(client.bank.ordinal)) {
                 throw Violation(
                     .exactlyOnce,
-                    "client \(client.index) sent its transaction \(client.bank.ordinal) until it was answered, and reads \(now)")
+                    "client \(client.index) retried its KV.ONCE transaction number \(client.bank.ordinal), and got \(now)")
             }
             client.bank.once = nil
             world.statistics.transactions += 1
@@ -185,21 +187,21 @@ final class BankWorkload: Component {
         return results
     }
 
-    private func demandSum(_ balances: [Reply], _ who: String) throws(Violation) {
+    private func requireZeroSum(_ balances: [Reply], _ who: String) throws(Violation) {
         let sum = balances.reduce(0) { $0 + ($1.wholeNumber ?? 0) }
-        if sum != 0 { throw Violation(.transaction, "\(who) accounts that add up to \(sum): \(balances)") }
+        if sum != 0 { throw Violation(.transaction, "\(who) balances that sum to \(sum) instead of 0: \(balances)") }
     }
 
     // MARK: final checks
 
-    func judgeBank() throws(Violation) {
-        guard options.bankerCount > 0, let node = machines.compactMap(\.node).first else { return }
+    func checkBank() throws(Violation) {
+        guard options.bankClientCount > 0, let node = machines.compactMap(\.node).first else { return }
         let reader = StateReader(node.machine)
-        try demandSum(
+        try requireZeroSum(
             (0..<Self.accounts).map { reader.ask("GET \(account($0))", in: World.sharedDatabase) },
-            "in the end there are")
+            "the final state has")
         for client in clients {
-            guard case .banker = client.role else { continue }
+            guard case .bank = client.role else { continue }
             let executedCount = reader.ask("GET \(ordinals(client))", in: World.sharedDatabase).wholeNumber ?? 0
             if executedCount != client.bank.ordinal {
                 throw Violation(

@@ -4,10 +4,10 @@ import Node
 
 /// Sets and reads keys with a TTL, and checks when they expire.
 final class ExpiryWorkload: Component {
-    private(set) var expiries: ExpiryRecord
+    private(set) var expiries: ExpiryChecker
 
     override init(_ world: World) {
-        expiries = world.beginning == nil ? ExpiryRecord() : ExpiryRecord(prefix: "expiring:\(world.options.seed):")
+        expiries = world.startingPoint == nil ? ExpiryChecker() : ExpiryChecker(prefix: "expiring:\(world.options.seed):")
         super.init(world)
     }
 
@@ -20,7 +20,7 @@ final class ExpiryWorkload: Component {
             client.send(words, .expirySet(number), to: buffer)
         } else {
             let number = max(0, expiries.count - 1 - client.random.index(below: 5))
-            if options.asksLifetimes {
+            if options.sendsPTTL {
                 let expectation = Client.Expectation.lifetime(number, sentAt: time, elections: Int(world.statistics.elections))
                 client.send([Array("PTTL".utf8), expiries.name(number)], expectation, to: buffer)
             }
@@ -36,15 +36,16 @@ final class ExpiryWorkload: Component {
 
     /// Checks that a key reported as expired has expired in the log. A key that expired only by some node's clock would reappear
     /// under a leader whose clock is slower.
-    private func judgeGone(_ number: Int, sentAt: Instant, _ client: Client) throws(Violation) {
-        guard options.asksLifetimes, expiries.wasSet(number, before: sentAt),
-            case .server(let index, let run, _) = client.link?.ends[1], machines[index].run == run,
+    private func checkExpired(_ number: Int, sentAt: Instant, _ client: Client) throws(Violation) {
+        guard options.sendsPTTL, expiries.wasSet(number, before: sentAt),
+            case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             let state = machines[index].node?.machine, !state.isSuspended,
             StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
         else { return }
         throw Violation(
             .expiry,
-            "node \(machines[index].id) has said that \(abbreviated(expiries.name(number))) is gone, and by its log it is there")
+            "node \(machines[index].id) reported \(abbreviated(expiries.name(number))) as expired, but its state still has the key"
+        )
     }
 
     /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
@@ -57,7 +58,7 @@ final class ExpiryWorkload: Component {
         let bound = 2_000_000 + Int64(time.nanoseconds / 20_000)
         let ahead = node.machine.time.microseconds - latest.microseconds
         if ahead > bound {
-            throw Violation(.expiry, "the log's time at node \(machine.id) is \(ahead / 1000) ms ahead of all right clocks")
+            throw Violation(.expiry, "the log's time at node \(machine.id) is \(ahead / 1000) ms ahead of all correct clocks")
         }
     }
 
@@ -73,12 +74,12 @@ final class ExpiryWorkload: Component {
 
     func takeExpiryGet(_ number: Int, _ reply: Reply, sentAt: Instant, _ client: Client) throws(Violation) {
         if world.isRefusal(reply) { return }
-        let seen = options.planted == .expireEarly && world.sabotageNow() ? .null : reply
+        let seen = options.planted == .expireEarly && world.triggersPlantedBug() ? .null : reply
         try expiries.read(number, seen, sentAt: sentAt, at: time, slack: world.wallSlack)
-        if reply == .null { try judgeGone(number, sentAt: sentAt, client) }
+        if reply == .null { try checkExpired(number, sentAt: sentAt, client) }
     }
 
-    func takeLifetime(_ number: Int, _ reply: Reply, sentAt: Instant, elections: Int) throws(Violation) {
+    func takePTTL(_ number: Int, _ reply: Reply, sentAt: Instant, elections: Int) throws(Violation) {
         if world.isRefusal(reply) { return }
         // A different leader uses a different clock.
         let isOneClock = phase == .safety && world.wallSlack != nil && elections == world.statistics.elections

@@ -7,17 +7,17 @@ final class GeneratedWorkload: Component {
     /// The number of commands that have requested a state file.
     private(set) var savesAsked = 0
 
-    func sendDrawn(_ client: Client, _ buffer: ByteBuffer) {
+    func sendGenerated(_ client: Client, _ buffer: ByteBuffer) {
         // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
         if client.random.chance(1, in: 60) {
             savesAsked += 1
             client.send(
                 client.random.chance(1, in: 4) ? ["DEBUG", "RELOAD"] : ["DEBUG", "RELOAD", "NOSAVE"], .selfCheck, to: buffer)
         }
-        if options.ballastBytes > 0, client.random.chance(1, in: 3) {
+        if options.largeValueBytes > 0, client.random.chance(1, in: 3) {
             let value = [UInt8](
                 repeating: UInt8(truncatingIfNeeded: client.random.next()),
-                count: client.random.index(below: options.ballastBytes))
+                count: client.random.index(below: options.largeValueBytes))
             client.send([Array("SET".utf8), Array("ballast:\(client.random.index(below: 3))".utf8), value], .any, to: buffer)
         }
         if options.asksForSaves, client.random.chance(1, in: 30) {
@@ -25,24 +25,24 @@ final class GeneratedWorkload: Component {
             client.send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, to: buffer)
         }
         for words in cacheCommands(client) { client.send(words, .any, to: buffer) }
-        let isTransaction = options.wrapsDrawn && client.random.chance(1, in: 4)
+        let isTransaction = options.wrapsGenerated && client.random.chance(1, in: 4)
         if isTransaction { client.send("MULTI", .queued, to: buffer) }
         let count = 1 + client.random.index(below: options.pipelineMax)
         for _ in 0..<count {
             var words = client.generator.draw()
-            if options.wrapsDrawn, client.random.chance(1, in: 8) {
+            if options.wrapsGenerated, client.random.chance(1, in: 8) {
                 words = ["EVAL", "return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) } + words
             }
-            client.send(words, isTransaction ? .any : .drawn(words), to: buffer)
+            client.send(words, isTransaction ? .any : .generated(words), to: buffer)
         }
-        if isTransaction { client.send("EXEC", .drawnTogether(count), to: buffer) }
+        if isTransaction { client.send("EXEC", .generatedTransaction(count), to: buffer) }
     }
 
     /// Checks only that a generated command is known and gets a valid reply. The replica digests check its effect.
-    func noteDrawn(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
-        note("drawn: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
+    func checkGeneratedReply(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
+        note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
-        if reply.isError("ERR unknown command") { throw Violation(.reply, "a command of the table is answered with \(reply)") }
+        if reply.isError("ERR unknown command") { throw Violation(.reply, "a generated command is answered with \(reply)") }
         world.statistics.drawn += 1
         if case .error = reply { world.statistics.drawnErrors += 1 }
     }

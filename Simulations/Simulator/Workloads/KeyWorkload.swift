@@ -8,18 +8,18 @@ final class KeyWorkload: Component {
     private(set) var history = History()
     private(set) var keys: KeySpace
     private(set) var initial: InitialState
-    /// Called with the initial state once it is known (`openIfDecided`).
-    var atOpening: ((StateReader) -> Void)?
+    /// Called with the initial state once it is known (`startClientsIfDecided`).
+    var onInitialState: ((StateReader) -> Void)?
     /// For `PlantedFault.staleRead`: the last reply to a read of each key.
     private var lastRead: [Int: Reply] = [:]
 
     override init(_ world: World) {
         keys = KeySpace(registers: world.options.registerCount, collections: world.options.collections)
-        initial = InitialState(keys: keys.count, isInherited: world.beginning != nil)
+        initial = InitialState(keys: keys.count, isInherited: world.startingPoint != nil)
         super.init(world)
     }
 
-    func sendWork(_ client: Client, _ buffer: ByteBuffer) {
+    func sendKeyCommands(_ client: Client, _ buffer: ByteBuffer) {
         let count = client.random.chance(1, in: 3) ? 1 + client.random.index(below: options.pipelineMax) : 1
         for _ in 0..<count {
             if count > 1, client.random.chance(1, in: 10) {
@@ -28,12 +28,13 @@ final class KeyWorkload: Component {
                 continue
             }
             if options.transactionsOneIn > 0, client.random.chance(1, in: options.transactionsOneIn) {
-                sendTogether(client, buffer)
+                sendTransaction(client, buffer)
                 continue
             }
             let (key, command) = keys.draw(&client.random, token: client.nextToken())
             sendOperation(key, command, client, buffer)
-            if options.planted == .executeTwice, case .increment = command, keys.uses[key] == .counter, world.sabotageNow() {
+            if options.planted == .executeTwice, case .increment = command, keys.uses[key] == .counter, world.triggersPlantedBug()
+            {
                 client.send(command.words(key: keys.name(key)), .planted, to: buffer)
             }
         }
@@ -50,7 +51,7 @@ final class KeyWorkload: Component {
     }
 
     /// Sends a few commands in one transaction.
-    private func sendTogether(_ client: Client, _ buffer: ByteBuffer) {
+    private func sendTransaction(_ client: Client, _ buffer: ByteBuffer) {
         var numbers: [Int] = []
         client.send("MULTI", .queued, to: buffer)
         for _ in 0..<1 + client.random.index(below: 3) {
@@ -58,7 +59,7 @@ final class KeyWorkload: Component {
             numbers.append(history.invoke(connection: client.connection, key: key, command: command, at: time))
             client.send(command.words(key: keys.name(key)), .queued, to: buffer)
         }
-        client.send("EXEC", .together(numbers), to: buffer)
+        client.send("EXEC", .transaction(numbers), to: buffer)
     }
 
     func sendKeyAudit(_ client: Client, _ buffer: ByteBuffer) {
@@ -78,7 +79,7 @@ final class KeyWorkload: Component {
         var seen = history.operations[number].command.canonical(reply)
         if options.planted == .staleRead, case .get = history.operations[number].command {
             let key = history.operations[number].key
-            if let stale = lastRead[key], stale != reply, world.sabotageNow() { seen = stale }
+            if let stale = lastRead[key], stale != reply, world.triggersPlantedBug() { seen = stale }
             lastRead[key] = reply
         }
         history.end(number, .reply(seen), at: time)
@@ -87,13 +88,13 @@ final class KeyWorkload: Component {
 
     /// Checks the client histories at the end of the run.
     func checkHistory() throws(Violation) {
-        check(phase == .over, "a run is judged at its end")
+        check(phase == .over, "the history is checked after the last phase")
         for key in 0..<keys.count {
             let operations = history.operations(on: key)
             let unknown = operations.count { $0.outcome == .unknown && !$0.command.isRead }
             note("key \(key): \(operations.count) operations, \(unknown) writes of unknown outcome")
-            let judge = KeyJudge(name: keys.name(key), use: keys.uses[key], initial: initial.values[key])
-            if try !judge.judge(operations) {
+            let checker = KeyChecker(name: keys.name(key), use: keys.uses[key], initial: initial.values[key])
+            if try !checker.verify(operations) {
                 note("key \(key): undecided")
                 world.statistics.undecided += 1
             }
@@ -102,12 +103,12 @@ final class KeyWorkload: Component {
 
     /// Starts the clients once the initial state is known. Inherited entries that were not known to be committed may be committed
     /// or lost. Applying the first entry of a new term decides this, because that entry follows all that survive.
-    func openIfDecided(_ node: Node) throws(Violation) {
-        guard let beginning, node.machine.appliedTerm > beginning.entryTerm else { return }
+    func startClientsIfDecided(_ node: Node) throws(Violation) {
+        guard let startingPoint, node.machine.appliedTerm > startingPoint.entryTerm else { return }
         let reader = StateReader(node.machine)
-        atOpening?(reader)
+        onInitialState?(reader)
         initial.decide(keys.fit { reader.value(of: $0) }, hasExpiringKeys: node.machine.expiringKeyCount(0) != 0)
-        note("the clients begin behind entry \(node.machine.appliedIndex)")
+        note("the clients start after entry \(node.machine.appliedIndex)")
     }
 
     /// Ends operations that were refused or whose outcome is unknown.

@@ -15,7 +15,7 @@ struct StreamState {
     /// The last value that a reply showed.
     var value: Int64 = 0
     /// Increments sent on connections that broke. Each may be executed once, at any time, or never.
-    var loose: Int64 = 0
+    var unconfirmed: Int64 = 0
     /// The total number of increments sent.
     var sent: Int64 = 0
     /// The highest value that any client has seen.
@@ -27,9 +27,9 @@ struct StreamState {
 /// Streaming clients send without waiting for replies, like libraries that share one connection between threads. A connection's
 /// replies must match sequential execution, and no read may return less than any client saw before the read was sent.
 final class StreamingWorkload: Component {
-    private func counter(_ client: Int) -> String { "\(world.ownName("stream")).\(client)" }
+    private func counter(_ client: Int) -> String { "\(world.uniqueName("stream")).\(client)" }
 
-    func buildStreamers() { for _ in 0..<options.streamerCount { world.addClient(.streamer, isPatient: true) } }
+    func addClients() { for _ in 0..<options.streamerCount { world.addClient(.streamer, waitsForever: true) } }
 
     func sendStream(_ client: Client, _ send: (String, Client.Expectation) -> Void) {
         if client.random.chance(1, in: 40) { client.stream.onlyReads.toggle() }
@@ -65,7 +65,7 @@ final class StreamingWorkload: Component {
             if value < floor || value > other.stream.sent {
                 throw Violation(
                     .linearizability,
-                    "client \(client.index) reads counter \(index) as \(value): before, it was seen at \(floor), and \(other.stream.sent) increments were sent"
+                    "client \(client.index) reads counter \(index) as \(value), but it was already seen at \(floor), and \(other.stream.sent) increments were sent"
                 )
             }
             other.stream.seen = max(other.stream.seen, value)
@@ -73,13 +73,13 @@ final class StreamingWorkload: Component {
         }
         var least = client.stream.value
         if case .increment = step { least += 1 }
-        if value < least || value > least + client.stream.loose {
+        if value < least || value > least + client.stream.unconfirmed {
             throw Violation(
                 .linearizability,
-                "client \(client.index) alone changes its counter and last saw \(client.stream.value); its next command, \(command), gives \(value), not \(least)"
-                    + (client.stream.loose > 0 ? " to \(least + client.stream.loose)" : ""))
+                "client \(client.index) is the only writer of its counter and last saw \(client.stream.value); its next command, \(command), gives \(value), not \(least)"
+                    + (client.stream.unconfirmed > 0 ? " to \(least + client.stream.unconfirmed)" : ""))
         }
-        client.stream.loose -= value - least
+        client.stream.unconfirmed -= value - least
         client.stream.value = value
         client.stream.seen = max(client.stream.seen, value)
     }

@@ -10,7 +10,7 @@ import Testing
             ("noMarkersAtOpening", false, ["content"]),
             ("stopRecordingEarly", false, ["content"]),
             ("anyRunTakesPart", false, ["causality", "content"]),
-            // The counts in the manifest see it without an oracle, in production.
+            // The counts in the manifest detect it without an oracle, also in production.
             ("ignoreColours", true, ["contradiction"]),
             ("noMarkersAtOpening", false, ["contradiction"]),
             ("stopRecordingEarly", false, ["contradiction"]),

@@ -37,7 +37,7 @@ extension SimulationTests {
 
     @Test func mutantVotingAfterDataLossIsFound() {
         expectFound(.trustForgetful, seeds: 1...12) { options in
-            options.faultWeights = [(.forgottenCopy, 1)]
+            options.faultWeights = [(.lostCopy, 1)]
             options.faultInterval = .milliseconds(200)
         }
     }
@@ -50,18 +50,18 @@ extension SimulationTests {
     }
 }
 
-extension CrowdFaultTests {
+extension StatefulClientTests {
     @Test(arguments: faults.filter { !$0.mutants.isEmpty })
     func mutantIsFoundByStatefulClients(fault: PlantedFault) { expectFound(fault) }
 }
 
 extension ContinuationTests {
-    // `restoreOldRuns` stops a node by its own checks, and the tests with it: `kvsim --fault restoreOldRuns` runs that.
+    // `restoreOldRuns` fails an assertion in a node, which would stop the test process. Run it with `kvsim --fault`.
     @Test(arguments: [PlantedFault.restoreWithoutTail, .restoreLowestCommit])
     func mutantOfRestoringIsFound(fault: PlantedFault) {
         for seed in 1...16 as ClosedRange<UInt64> {
-            // Long enough for a cut with entries that are committed and not applied: a node alone has them in every other seed, three nodes in one
-            // of ten. What one node of several knows to be committed takes several.
+            // Long enough for a cut with committed but unapplied entries: one node has them in every other seed, three nodes in
+            // one of ten. Parts with different commit indexes need several nodes.
             let nodes = fault == .restoreWithoutTail ? 1 : 3
             let options = ContinuationTests.options(seed, nodes: nodes, duration: .milliseconds(4_000), planted: fault)
             guard let violation = options.run().violation else { continue }
@@ -83,7 +83,7 @@ extension ContinuationTests {
         return options.run()
     }
 
-    /// Without the bug the same seed keeps all promises, so it is the bug that is found.
+    /// The same seed passes without the bug, so the bug causes the failure.
     @Test(arguments: [PlantedFault.loseMarkers, .noMarkersAtOpening, .stopRecordingEarly])
     func mutantOfSnapshotsIsFound(fault: PlantedFault) {
         for seed in 1...8 as ClosedRange<UInt64> {

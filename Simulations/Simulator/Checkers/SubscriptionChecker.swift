@@ -7,7 +7,7 @@ import Base
 /// possibly late.
 ///
 /// The transaction that publishes a message also appends its number to a key, so the log order can be read at the end.
-struct ListeningRecord {
+struct SubscriptionChecker {
     private struct Message {
         let sentAt: Instant
         var answeredAt: Instant?
@@ -22,7 +22,7 @@ struct ListeningRecord {
         case left(askedAt: Instant)
     }
 
-    private struct Listening {
+    private struct Subscription {
         let channel: Int
         let connection: Int
         var since: Instant
@@ -34,7 +34,7 @@ struct ListeningRecord {
 
     let channels: [String]
     private var messages: [Message] = []
-    private var listenings: [Listening] = []
+    private var subscriptions: [Subscription] = []
     /// The total number of messages received.
     private(set) var received = 0
 
@@ -63,93 +63,95 @@ struct ListeningRecord {
 
     /// A client has read the confirmation of its subscription. Returns the subscription's number.
     mutating func begin(_ channel: Int, connection: Int, returns: Bool = false, at time: Instant) -> Int {
-        listenings.append(Listening(channel: channel, connection: connection, since: time, returns: returns))
-        return listenings.count - 1
+        subscriptions.append(Subscription(channel: channel, connection: connection, since: time, returns: returns))
+        return subscriptions.count - 1
     }
 
     /// A named subscriber was told that messages are lost, so its subscription starts over.
-    mutating func gap(_ listening: Int, at time: Instant) {
-        listenings[listening].since = time
-        listenings[listening].received = []
+    mutating func gap(_ subscription: Int, at time: Instant) {
+        subscriptions[subscription].since = time
+        subscriptions[subscription].received = []
     }
 
-    mutating func receive(_ listening: Int, _ text: [UInt8]) throws(Violation) {
+    mutating func receive(_ subscription: Int, _ text: [UInt8]) throws(Violation) {
         guard let number = number(of: text) else {
-            throw Violation(.channel, "a channel brings \(abbreviated(text)), which nobody has published")
+            throw Violation(.channel, "a subscriber gets \(abbreviated(text)), which was never published")
         }
         received += 1
-        listenings[listening].received.append(number)
+        subscriptions[subscription].received.append(number)
     }
 
-    mutating func lost(_ listening: Int) { listenings[listening].ending = .lost }
-    mutating func left(_ listening: Int, askedAt time: Instant) { listenings[listening].ending = .left(askedAt: time) }
+    mutating func lost(_ subscription: Int) { subscriptions[subscription].ending = .lost }
+    mutating func left(_ subscription: Int, askedAt time: Instant) { subscriptions[subscription].ending = .left(askedAt: time) }
 
     // MARK: checks
 
     /// Compares what each subscriber received on a channel with the messages in the log. If an active subscriber still lacks a
     /// message, returns a description of it.
-    func judge(_ channel: Int, log: [UInt8]) throws(Violation) -> String? {
+    func verify(_ channel: Int, log: [UInt8]) throws(Violation) -> String? {
         let order = String(decoding: log, as: UTF8.self).split(separator: ";").compactMap { number(of: $0) }
         var places: [Int: Int] = [:]
         for (place, number) in order.enumerated() { places[number] = place }
         var due: String?
-        for listening in listenings where listening.channel == channel {
-            if listening.returns {
-                if let number = try firstMissed(listening, order, places) { due = wanted(listening, number) }
+        for subscription in subscriptions where subscription.channel == channel {
+            if subscription.returns {
+                if let number = try firstMissed(subscription, order, places) { due = wanted(subscription, number) }
                 continue
             }
-            let reached = try follow(listening, order, places)
-            switch listening.ending {
-            case .none: if reached < order.count { due = wanted(listening, order[reached]) }
+            let reached = try follow(subscription, order, places)
+            switch subscription.ending {
+            case .none: if reached < order.count { due = wanted(subscription, order[reached]) }
             case .lost: break
             case .left(let askedAt):
                 let last = order.lastIndex { messages[$0].answeredAt.map { $0 < askedAt } ?? false }
-                if let last, reached <= last { throw missing(listening, order[last], "before it left at \(seconds(askedAt))") }
+                if let last, reached <= last {
+                    throw missing(subscription, order[last], "before it unsubscribed at \(seconds(askedAt))")
+                }
             }
         }
         return due
     }
 
-    private func wanted(_ listening: Listening, _ number: Int) -> String {
-        "who listens to \(channels[listening.channel]) on connection \(listening.connection) since \(seconds(listening.since)) has not got message "
+    private func wanted(_ subscription: Subscription, _ number: Int) -> String {
+        "the subscriber of \(channels[subscription.channel]) on connection \(subscription.connection) since \(seconds(subscription.since)) has not received message "
             + "\(number), sent at \(seconds(messages[number].sentAt))"
     }
 
     /// The first message published since a named subscriber subscribed that it has not received on any connection.
-    private func firstMissed(_ listening: Listening, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int? {
-        let received = Set(listening.received)
-        if let strange = listening.received.first(where: { places[$0] == nil }) { throw unknown(listening, strange) }
-        if case .lost = listening.ending { return nil }
-        let due = order.firstIndex { messages[$0].sentAt > listening.since } ?? order.count
+    private func firstMissed(_ subscription: Subscription, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int? {
+        let received = Set(subscription.received)
+        if let strange = subscription.received.first(where: { places[$0] == nil }) { throw unknown(subscription, strange) }
+        if case .lost = subscription.ending { return nil }
+        let due = order.firstIndex { messages[$0].sentAt > subscription.since } ?? order.count
         return order[due...].first { !received.contains($0) }
     }
 
     /// Checks a subscriber's messages for gaps and order. Returns the log position of the next message that it is due.
-    private func follow(_ listening: Listening, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int {
+    private func follow(_ subscription: Subscription, _ order: [Int], _ places: [Int: Int]) throws(Violation) -> Int {
         // A message sent after the client read its confirmation follows the subscription in the log.
-        let due = order.firstIndex { messages[$0].sentAt > listening.since } ?? order.count
-        guard let first = listening.received.first else { return due }
-        guard var next = places[first] else { throw unknown(listening, first) }
-        if next > due { throw missing(listening, order[due], "at its beginning") }
-        for number in listening.received {
-            guard let place = places[number] else { throw unknown(listening, number) }
-            if place > next { throw missing(listening, order[next], "before message \(number)") }
+        let due = order.firstIndex { messages[$0].sentAt > subscription.since } ?? order.count
+        guard let first = subscription.received.first else { return due }
+        guard var next = places[first] else { throw unknown(subscription, first) }
+        if next > due { throw missing(subscription, order[due], "at the start of its subscription") }
+        for number in subscription.received {
+            guard let place = places[number] else { throw unknown(subscription, number) }
+            if place > next { throw missing(subscription, order[next], "before message \(number)") }
             if place < next {
-                throw Violation(.channel, "connection \(listening.connection) got message \(number) behind \(order[next - 1])")
+                throw Violation(.channel, "connection \(subscription.connection) got message \(number) after \(order[next - 1])")
             }
             next += 1
         }
         return next
     }
 
-    private func missing(_ listening: Listening, _ number: Int, _ when: String) -> Violation {
+    private func missing(_ subscription: Subscription, _ number: Int, _ when: String) -> Violation {
         Violation(
             .channel,
-            "connection \(listening.connection), which listens to \(channels[listening.channel]) since \(seconds(listening.since)), misses "
+            "connection \(subscription.connection), subscribed to \(channels[subscription.channel]) since \(seconds(subscription.since)), misses "
                 + "message \(number) \(when)")
     }
 
-    private func unknown(_ listening: Listening, _ number: Int) -> Violation {
-        Violation(.channel, "connection \(listening.connection) got message \(number), which is not in the log")
+    private func unknown(_ subscription: Subscription, _ number: Int) -> Violation {
+        Violation(.channel, "connection \(subscription.connection) got message \(number), which is not in the log")
     }
 }

@@ -4,13 +4,14 @@ import Testing
 
 @testable import Simulator
 
-/// Clients that wait for elements, move amounts, listen, or keep what they have read: each bug that only they can meet is found by a few short runs.
-@Suite struct CrowdFaultTests {
-    static let faults = PlantedFault.allCases.filter { !$0.crowd.isEmpty }
+/// A few short runs find each bug that only blocking, bank, pub/sub or caching clients can trigger.
+@Suite struct StatefulClientTests {
+    static let faults = PlantedFault.allCases.filter { !$0.statefulClients.isEmpty }
 
-    /// Leaders come and go, and connections break.
+    /// Leadership changes often, and connections break.
     private static func options(_ seed: UInt64, _ planted: PlantedFault?) -> RunOptions {
-        var options = RunOptions(seed: seed, nodeCount: 3, duration: .milliseconds(1_500), planted: planted, crowd: true)
+        var options = RunOptions(
+            seed: seed, nodeCount: 3, duration: .milliseconds(1_500), planted: planted, statefulClients: true)
         options.faultWeights = [(.transferLeadership, 2), (.isolateLeader, 1), (.resetClients, 2)]
         options.faultInterval = .milliseconds(150)
         options.faultDuration = .milliseconds(100)
@@ -27,20 +28,20 @@ import Testing
 
     func expectFound(_ fault: PlantedFault) {
         for seed in 1...20 as ClosedRange<UInt64> {
-            guard let violation = CrowdFaultTests.options(seed, fault).run().violation else { continue }
+            guard let violation = StatefulClientTests.options(seed, fault).run().violation else { continue }
             #expect(fault.breaks.contains(violation.kind), "\(fault.rawValue) was found as \(violation)")
             return
         }
         Issue.record("\(fault.rawValue) was not found")
     }
 
-    @Test func withoutAFaultTheyKeepAllPromises() {
-        var options = CrowdFaultTests.options(1, nil)
+    @Test func statefulClientsPassWithoutAPlantedBug() {
+        var options = StatefulClientTests.options(1, nil)
         options.producerCount = 1
         options.consumerCount = 4
-        options.bankerCount = 2
-        options.listenerCount = 2
-        options.keeperCount = 2
+        options.bankClientCount = 2
+        options.subscriberCount = 2
+        options.cachingClientCount = 2
         let report = Simulation(options).run()
         let seen = report.statistics
         #expect(report.violation == nil, "\(report.summary)")

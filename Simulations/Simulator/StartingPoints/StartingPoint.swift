@@ -6,7 +6,7 @@ import Node
 import Storage
 
 /// The starting point of a run whose disks are not empty: each node's files, and the facts that the checkers may assume.
-package struct Beginning: Sendable {
+package struct StartingPoint: Sendable {
     /// A frame that is resent before anything else on the first link between two nodes.
     struct Frame: Sendable {
         var from: NodeID
@@ -55,11 +55,11 @@ final class MemoryDirectory: RecoverySource {
         case .create(let name, let byteCount): files[name] = [UInt8](repeating: 0, count: byteCount)
         case .write(let name, let offset, let block):
             let bytes = block.buffer.view
-            check(files[name].map { offset + bytes.count <= $0.count } ?? false, "what is written lies in a file")
+            check(files[name].map { offset + bytes.count <= $0.count } ?? false, "a write is within an existing file")
             files[name]?.replaceSubrange(offset..<offset + bytes.count, with: bytes.array)
         case .rename(let from, let to): files[to] = files.removeValue(forKey: from)
         case .remove(let name): files[name] = nil
-        case .read: unreachable("a directory that is being made is not read")
+        case .read: unreachable("an in-memory directory gets no read operations")
         case .extend(let name, let offset, let block):
             if offset == 0 { files[name.temporary] = [] }
             files[name.temporary]?.append(contentsOf: block.buffer.view.rawBuffer)

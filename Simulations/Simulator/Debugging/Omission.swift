@@ -17,17 +17,29 @@ package struct Omission: Sendable {
                 apply: { $0.faultWeights.removeAll { $0.kind == kind } })
         }
 
+    /// The omission with this name. The names that earlier releases used are also accepted.
+    package static func named(_ name: String) -> Omission? { all.first { $0.name == (olderNames[name] ?? name) } }
+
+    private static let olderNames: [String: String] = [
+        "bankers": "bank", "listeners": "subscribers", "keepers": "caching", "waiters": "blocking", "rot": "bitRot",
+        "ambushes": "logTriggers", "guests": "acl", "slowWaiters": "slowConsumers", "jugglers": "mixed",
+        "huntLeaders": "failEachLeader", "forgottenCopy": "lostCopy", "bareMajority": "bareQuorum", "exileLeader": "deposeLeader",
+        "strandLeader": "divergeLeader", "strandCandidate": "isolateCandidate", "relayLeadership": "repeatTransfers",
+    ]
+
     private static let features: [Omission] = [
         setting("snapshots", \.takesSnapshots, false), setting("generators", \.generatorCount, 0),
         setting("streams", \.streamerCount, 0), setting("scans", \.scans, false), setting("expiry", \.expiryClientCount, 0),
-        setting("bankers", \.bankerCount, 0), setting("listeners", \.listenerCount, 0), setting("keepers", \.keeperCount, 0),
-        Omission(name: "waiters", isIn: { $0.consumerCount > 0 }, apply: { ($0.producerCount, $0.consumerCount) = (0, 0) }),
+        setting("bank", \.bankClientCount, 0), setting("subscribers", \.subscriberCount, 0),
+        setting("caching", \.cachingClientCount, 0),
+        Omission(name: "blocking", isIn: { $0.consumerCount > 0 }, apply: { ($0.producerCount, $0.consumerCount) = (0, 0) }),
         setting("transactions", \.transactionsOneIn, 0), setting("pipelines", \.pipelineMax, 1),
-        setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin), setting("rot", \.disksRot, false),
+        setting("stateFiles", \.stateFiles.logBytesMin, StateFileOptions().logBytesMin),
+        setting("bitRot", \.corruptsDisks, false),
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
-        setting("coincidences", \.coincidesOneIn, 0), setting("ambushes", \.lurksOneIn, 0),
-        setting("guests", \.guestCount, 0), setting("wrapping", \.wrapsDrawn, false),
-        setting("slowWaiters", \.hasSlowConsumers, false), setting("jugglers", \.jugglerCount, 0),
+        setting("coincidences", \.coincidesOneIn, 0), setting("logTriggers", \.logTriggeredOneIn, 0),
+        setting("acl", \.aclUserCount, 0), setting("wrapping", \.wrapsGenerated, false),
+        setting("slowConsumers", \.hasSlowConsumers, false), setting("mixed", \.mixedClientCount, 0),
         setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("otherClients", \.clientCount, 1),

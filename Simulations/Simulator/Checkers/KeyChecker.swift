@@ -1,7 +1,7 @@
 import Base
 
 /// Checks the whole history of one key, with the checkers that suit its use.
-struct KeyJudge {
+struct KeyChecker {
     let name: [UInt8]
     let use: KeySpace.Use
     /// The key's value before the first command.
@@ -12,11 +12,11 @@ struct KeyJudge {
     /// - Parameters:
     /// - operations: in the order of invocation; none may be pending.
     /// - final: the key's value after all of them, if it is known from something other than a final read.
-    func judge(_ operations: [Operation], final: KeyValue? = nil) throws(Violation) -> Bool {
+    func verify(_ operations: [Operation], final: KeyValue? = nil) throws(Violation) -> Bool {
         do throws(Violation) {
             if try isCounted(operations, final) { return true }
             var operations = operations
-            if let final { operations.append(KeyJudge.observation(final, behind: operations)) }
+            if let final { operations.append(KeyChecker.observation(final, behind: operations)) }
             switch LinearizabilityChecker.check(operations, initial: initial) {
             case .linearizable: return true
             case .undecided: return false

@@ -1,7 +1,7 @@
 import Base
 
 /// Tracks the keys with a TTL and checks every read of them.
-struct ExpiryRecord {
+struct ExpiryChecker {
     private struct Entry {
         var value: [UInt8]
         var lifetime: Nanoseconds
@@ -72,7 +72,7 @@ struct ExpiryRecord {
         switch reply {
         case .bulk(let bytes):
             if bytes != entry.value || !entry.mayExist {
-                throw Violation(.expiry, "\(name) holds \(abbreviated(bytes)), which it was not set to")
+                throw Violation(.expiry, "\(name) holds \(abbreviated(bytes)), which was never written to it")
             }
             if let gone = entry.goneAt, gone < sentAt {
                 throw Violation(.expiry, "\(name) was gone at \(seconds(gone)) and is back at \(seconds(time))")

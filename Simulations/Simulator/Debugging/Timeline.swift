@@ -71,14 +71,14 @@ package struct Timeline {
     /// The rendered timeline. Time runs downwards, and each node has a column.
     package var lines: [String] {
         if let inner = inner.first {
-            return ["a cluster that goes on from a cut of this run, with faults of its own:"] + inner.lines
+            return ["a cluster started from a snapshot of this run, with its own faults:"] + inner.lines
         }
         func pad(_ text: some StringProtocol, _ width: Int) -> String {
             String(repeating: " ", count: max(0, width - text.count)) + text
         }
         var lines = [
             pad("seconds", 10) + lanes.indices.map { pad("\($0 + 1)", 3) }.joined()
-                + "   # leads, | follows, : campaigns (from L, F, C on); o starts, X crashes"
+                + "   # leader, | follower, : candidate (L, F, C mark the change); o start, X crash"
         ]
         for row in rows {
             var marks = lanes.indices.map { pad($0 < row.lanes.count ? String(row.lanes[$0]) : "", 3) }

@@ -30,12 +30,12 @@ final class ContinuationRunner: Component {
         self.keyWorkload = keyWorkload
         planner = ContinuationPlanner(
             random: world.randomness.generator(for: .snapshots, of: 1),
-            restoresEveryCut: world.options.planted?.isOfRestoring == true)
+            restoresEveryCut: world.options.planted?.isInRestoring == true)
         super.init(world)
     }
 
     /// The trace line that follows a continuation that passed.
-    static let endOfContinuation = "that cluster has kept its promises"
+    static let endOfContinuation = "that cluster passed all checks"
 
     /// Notes the position in the client history at which a node recorded its state.
     func noteRecord(_ id: SnapshotID, on machine: Machine) {
@@ -48,7 +48,7 @@ final class ContinuationRunner: Component {
         guard options.continuesFromCuts, manifest.outcome != .aborted else { return }
         guard planner.drawWhetherToContinue(), let parts = try readParts() else { return }
         if manifest.missing.isEmpty, hasAllMembers(manifest), planner.drawWhetherToResume(manifest.id) {
-            try runOn(manifest, parts)
+            try resume(manifest, parts)
         } else {
             try restore(manifest, parts)
         }
@@ -69,38 +69,39 @@ final class ContinuationRunner: Component {
         do throws(RestorationError) {
             restoration = try Restoration(manifest, parts, allowsMissing: true, scriptQuota: options.scriptQuota)
         } catch {
-            throw Violation(.restoration, "nothing can be restored from snapshot \(manifest.id): \(error)")
+            throw Violation(.restoration, "snapshot \(manifest.id) can't be restored: \(error)")
         }
         note("snapshot \(manifest.id) is restored through entry \(restoration.index), \(restoration.reach)")
         if restoration.reach == .minority { return }
         planner.noteStarted()
         world.statistics.restored += 1
         let reader = StateReader(restoration.machine)
-        try judgeCut(manifest, keyValues(reader), "restored through entry \(restoration.index)")
-        var beginningRandom = RandomGenerator(seed: planner.random.next())
+        try checkCut(manifest, keyValues(reader), "restored through entry \(restoration.index)")
+        var startingPointRandom = RandomGenerator(seed: planner.random.next())
         let nodes = planner.random.choice(of: [1, 2, 3, 5])
-        let beginning = Beginning(restoration, nodes: nodes, random: &beginningRandom)
-        let simulation = Simulation(continuation(nodes: nodes), from: beginning)
+        let startingPoint = StartingPoint(restoration, nodes: nodes, random: &startingPointRandom)
+        let simulation = Simulation(continuation(nodes: nodes), from: startingPoint)
         try run(simulation, "was restored from snapshot \(manifest.id)")
     }
 
     /// Checks the restored state against the client history. It must include commands answered before the cut and exclude those
     /// sent after it; the rest are optional. A strict cut is a point in real time. For other cuts, only the first and last record
     /// are known.
-    private func judgeCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
-        guard let marks = planner.marks(of: manifest.id) else { unreachable("a cut has records") }
+    private func checkCut(_ manifest: SnapshotManifest, _ values: [KeyValue?], _ how: String) throws(Violation) {
+        guard let marks = planner.marks(of: manifest.id) else { unreachable("at least one node has recorded for a cut") }
         for key in 0..<keyWorkload.keys.count {
             guard let value = values[key] else {
                 throw Violation(
                     .restoration,
-                    "the restored cluster holds something else at \(String(decoding: keyWorkload.keys.name(key), as: UTF8.self))")
+                    "the restored cluster holds an unexpected type at \(String(decoding: keyWorkload.keys.name(key), as: UTF8.self))"
+                )
             }
             let before = keyWorkload.history.operations(
                 on: key, sentBefore: marks.last, answeredBefore: manifest.isStrict ? marks.last : marks.first)
-            let judge = KeyJudge(
+            let checker = KeyChecker(
                 name: keyWorkload.keys.name(key), use: keyWorkload.keys.uses[key], initial: keyWorkload.initial.values[key])
             do throws(Violation) {
-                if try !judge.judge(before, final: value) { world.statistics.undecided += 1 }
+                if try !checker.verify(before, final: value) { world.statistics.undecided += 1 }
             } catch {
                 throw Violation(.restoration, "snapshot \(manifest.id), \(how): \(error)")
             }
@@ -113,23 +114,23 @@ final class ContinuationRunner: Component {
 
     // MARK: resumed clusters
 
-    private func runOn(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
-        var beginningRandom = RandomGenerator(seed: planner.random.next())
+    private func resume(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
+        var startingPointRandom = RandomGenerator(seed: planner.random.next())
         let options = continuation(nodes: Int(parts.map(\.part.run.node.rawValue).max() ?? 1))
-        let beginning: Beginning
-        do throws(BeginningError) {
-            beginning = try Beginning(manifest, parts, log: options.log, random: &beginningRandom)
+        let startingPoint: StartingPoint
+        do throws(StartingPointError) {
+            startingPoint = try StartingPoint(manifest, parts, log: options.log, random: &startingPointRandom)
         } catch {
-            throw Violation(.restoration, "nothing can run on from snapshot \(manifest.id): \(error)")
+            throw Violation(.restoration, "snapshot \(manifest.id) can't be resumed: \(error)")
         }
         planner.noteStarted()
-        world.statistics.ranOn += 1
-        let simulation = Simulation(options, from: beginning)
+        world.statistics.resumed += 1
+        let simulation = Simulation(options, from: startingPoint)
         var values: [KeyValue?]?
-        simulation.workloads.keys.atOpening = { values = self.keyValues($0) }
-        try run(simulation, "runs on from snapshot \(manifest.id)")
-        guard let values else { throw Violation(.restoration, "what runs on from snapshot \(manifest.id) never began") }
-        try judgeCut(manifest, values, "with its logs decided by seed \(options.seed)")
+        simulation.workloads.keys.onInitialState = { values = self.keyValues($0) }
+        try run(simulation, "was resumed from snapshot \(manifest.id)")
+        guard let values else { throw Violation(.restoration, "the cluster resumed from snapshot \(manifest.id) never started") }
+        try checkCut(manifest, values, "with its logs decided by seed \(options.seed)")
     }
 
     /// The options of a short run with a new seed.

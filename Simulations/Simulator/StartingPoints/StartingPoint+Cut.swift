@@ -7,7 +7,7 @@ import Restoring
 import Storage
 
 /// Why a run cannot start from a snapshot.
-package enum BeginningError: Error, Equatable, Sendable, CustomStringConvertible {
+package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Every node's part is needed, because Raft does not allow a node to forget its vote and its log.
     case partsMissing([NodeID])
     case notOneCut(String)
@@ -17,13 +17,13 @@ package enum BeginningError: Error, Equatable, Sendable, CustomStringConvertible
         switch self {
         case .partsMissing(let nodes):
             "every node's part is needed, and these are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
-        case .notOneCut(let problem): "the parts are not of one cut: \(problem)"
+        case .notOneCut(let problem): "the parts do not form a consistent cut: \(problem)"
         case .damaged(let error): "\(error)"
         }
     }
 }
 
-extension Beginning {
+extension StartingPoint {
     /// Rebuilds the cluster of a snapshot, as if each node had crashed when it recorded its state. Frames that were in flight are
     /// delivered first (docs/internals/snapshot-restoring.md, "Running on from a cut").
     ///
@@ -32,7 +32,7 @@ extension Beginning {
     /// - random: the source of identity salts and file ids.
     package init(
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], log: LogOptions, random: inout RandomGenerator
-    ) throws(BeginningError) {
+    ) throws(StartingPointError) {
         let parts = parts.sorted { $0.part.run.node < $1.part.run.node }
         let absent = manifest.parts.map(\.run.node).filter { node in !parts.contains { $0.part.run.node == node } }
         let missing = (manifest.missing.map(\.node) + absent).sorted()
@@ -48,11 +48,11 @@ extension Beginning {
         files = numbers.map { _ in [:] }
         for part in parts {
             let place = Int(part.state.run.node.rawValue) - 1
-            files[place] = try Beginning.directory(of: part, identities[place], log, fileID: max(1, random.next()))
+            files[place] = try StartingPoint.directory(of: part, identities[place], log, fileID: max(1, random.next()))
         }
         let times = parts.flatMap { [$0.state.recordedAt, $0.state.time] }
         wall = times.max() ?? WallTime(microseconds: 0)
-        frames = parts.flatMap(Beginning.frames)
+        frames = parts.flatMap(StartingPoint.frames)
         entryTerm = parts.reduce(.zero) { max($0, $1.state.termRuns.last?.term ?? $1.state.appliedTerm) }
         for frame in frames {
             guard let message = frame.payload.withView({ MessageCodec.decode($0, from: frame.from, to: frame.to) }),
@@ -64,7 +64,7 @@ extension Beginning {
             State(node: $0.state.run.node, appliedIndex: $0.state.appliedIndex, digest: $0.part.summary.stateDigest)
         }
         leaders = parts.filter { $0.state.role == .leader }.map { ($0.state.run.node, $0.state.term) }
-        (committedFrom, committedTerms) = Beginning.committed(parts)
+        (committedFrom, committedTerms) = StartingPoint.committed(parts)
         let best = parts.max { $0.state.commitIndex < $1.state.commitIndex }
         (knownBy, knownIn) = (best?.state.run.node ?? nodes[0], best?.state.term ?? .zero)
     }
@@ -122,7 +122,7 @@ extension Beginning {
     /// Builds a node's data directory: a state file of what it had applied, the rest of its log, its term, vote and incarnation.
     private static func directory(
         of part: SnapshotPartFile, _ identity: NodeIdentity, _ options: LogOptions, fileID: UInt64
-    ) throws(BeginningError) -> [FileName: [UInt8]] {
+    ) throws(StartingPointError) -> [FileName: [UInt8]] {
         let directory = MemoryDirectory()
         directory.install(NodeIdentity.fileName, identity.encode())
         let state = part.state
@@ -131,15 +131,15 @@ extension Beginning {
             (header.kind, header.snapshot, header.fileID) = (.state, 0, fileID)
             let name = StateFileFormat.fileName(group: .first, index: state.appliedIndex)
             var stream = StateFileStream(part.machine, name: name, header: header)
-            check(stream != nil, "nobody else records a part's state")
+            check(stream != nil, "a part's state has no other open view")
             while let actions = stream?.next(), !actions.isEmpty {
                 for action in actions { directory.perform(action) }
             }
         }
         let log: WriteAheadLog
         do throws(StorageError) {
-            var nobody = NoRecords()
-            log = try WriteAheadLog.recover(from: directory, identity: identity, options: options, visitor: &nobody).log
+            var visitor = NoRecords()
+            log = try WriteAheadLog.recover(from: directory, identity: identity, options: options, visitor: &visitor).log
         } catch { throw .damaged(error) }
         log.append(incarnation: state.run.incarnation)
         if state.appliedIndex > .zero { log.restart(group: .first, behind: state.appliedIndex, term: state.appliedTerm) }

@@ -4,7 +4,7 @@ import Storage
 
 /// Tracks which entries and votes are durable on one disk, and which ever were, by decoding its writes. A node may acknowledge
 /// only these.
-final class DiskPromises {
+final class DurableContents {
     private let frames: FrameContents
     /// The highest index ever stored for each term. One leader wrote all entries of a term, so the disk also had the earlier
     /// ones.

@@ -5,7 +5,7 @@ import Node
 import Restoring
 import Storage
 
-extension Beginning {
+extension StartingPoint {
     /// A new cluster that starts from a restored state.
     init(_ restoration: Restoration, nodes: Int, random: inout RandomGenerator) {
         let clusterID = ClusterID(high: random.next(), low: random.next())

@@ -5,7 +5,7 @@ import Base
 /// Redis guarantees (SCAN, "Scan guarantees") that a full scan returns every element that exists from its start to its end, and
 /// none that was removed before it started. In Coracle a cursor also stays valid after a leader change and on other nodes. Each
 /// page is linearizable: it has no element that was definitely removed before the page was requested.
-struct ScanRecord {
+struct ScanChecker {
     /// The collection that is scanned.
     enum Place: CaseIterable, Sendable { case keys, hash, set, sortedSet }
 
@@ -33,7 +33,7 @@ struct ScanRecord {
     /// - name: a unique prefix for the client's keys.
     /// - sizeMax: the approximate maximum number of elements.
     init(place: Place, name: String, sizeMax: Int) {
-        check(sizeMax > 0, "a scan needs something to find")
+        check(sizeMax > 0, "the scanned collection can have elements")
         self.place = place
         self.name = name
         self.sizeMax = sizeMax
@@ -54,7 +54,7 @@ struct ScanRecord {
 
     /// Elements are about to be added.
     mutating func adding(_ numbers: [Int]) {
-        check(numbers.first == elements.count, "numbers are given once")
+        check(numbers.first == elements.count, "element numbers are unique")
         elements += numbers.map { _ in Element() }
     }
 
@@ -64,7 +64,7 @@ struct ScanRecord {
     mutating func removing(_ numbers: [Int], at time: Instant) {
         for number in numbers {
             check(
-                elements[number].addedAt != nil, "only what is certainly there is taken out: a late command would bring it back")
+                elements[number].addedAt != nil, "only elements whose addition was acknowledged are removed")
             elements[number].removeSentAt = time
         }
     }
@@ -92,12 +92,12 @@ struct ScanRecord {
             guard case .bulk(let bytes) = found[index] else { throw Violation(.reply, "a scan finds \(found[index])") }
             guard let number = number(of: bytes) else {
                 if place == .keys { continue }
-                throw Violation(.scan, "a scan finds \(abbreviated(bytes)), which nobody put in")
+                throw Violation(.scan, "a scan finds \(abbreviated(bytes)), which was never added")
             }
             if let removedAt = elements[number].removedAt, removedAt < sentAt {
                 throw Violation(
                     .scan,
-                    "element \(number) was taken out at \(seconds(removedAt)), and a page asked for at \(seconds(sentAt)) has it")
+                    "element \(number) was removed at \(seconds(removedAt)), but a page requested at \(seconds(sentAt)) has it")
             }
             while isSeen.count < elements.count { isSeen.append(false) }
             isSeen[number] = true
@@ -109,7 +109,7 @@ struct ScanRecord {
             if number >= isSeen.count || !isSeen[number] {
                 throw Violation(
                     .scan,
-                    "element \(number) was there from \(seconds(addedAt)) on, and the scan from \(seconds(began)) to \(seconds(time)) has not returned it"
+                    "element \(number) has existed since \(seconds(addedAt)), but the scan from \(seconds(began)) to \(seconds(time)) has not returned it"
                 )
             }
         }

@@ -1,5 +1,5 @@
 /// A client-side cache: the values that a client has read and that were not invalidated since (CLIENT TRACKING).
-struct KeptValues {
+struct ClientCache {
     /// The tracking mode, which decides the keys that it gets invalidations for.
     enum Mode: String, CaseIterable {
         /// Keys that it has read.
@@ -17,7 +17,7 @@ struct KeptValues {
 }
 
 /// The command that a reply to a caching client belongs to. Keys are identified by number.
-enum KeptStep {
+enum CachingStep {
     case read(Int)
     /// INCR, DEL and PEXPIRE.
     case incremented(Int)

@@ -5,7 +5,7 @@ import Base
 /// An element counts as delivered once the whole reply has left the node for the client's socket. After that it is the client's
 /// responsibility, as in Redis. It may be put back and redelivered only if the node's incarnation ends before the cluster has
 /// recorded the delivery (docs/internals/blocking.md).
-struct WorkRecord {
+struct DeliveryChecker {
     /// The type of a key.
     enum Kind: CaseIterable, Sendable { case list, sortedSet, stream }
 
@@ -16,10 +16,10 @@ struct WorkRecord {
     }
 
     /// One delivery of an element.
-    struct Giving {
+    struct Delivery {
         let link: Int
         let machine: Int
-        let run: UInt64
+        let generation: UInt64
         let at: Instant
         /// The incarnation has ended since, and the cluster may not have recorded this delivery.
         var mayReturn = false
@@ -31,8 +31,8 @@ struct WorkRecord {
         /// The push was acknowledged.
         var isAcknowledged = false
         /// The push was refused, or the element was popped in the same transaction.
-        var isNone = false
-        var givings: [Giving] = []
+        var mustNotAppear = false
+        var deliveries: [Delivery] = []
     }
 
     let places: [Place]
@@ -47,7 +47,7 @@ struct WorkRecord {
     private(set) var puts = 0
     /// Elements delivered to clients, and those redelivered after a node crash.
     private(set) var given = 0
-    private(set) var givenAgain = 0
+    private(set) var redelivered = 0
 
     /// - Parameter name: a unique prefix for all keys and elements.
     init(name: String, places count: Int) {
@@ -61,7 +61,7 @@ struct WorkRecord {
     // MARK: pushes
 
     /// Allocates numbers for elements that are about to be pushed.
-    mutating func putting(_ count: Int, _ kind: Kind, at time: Instant) -> [Int] {
+    mutating func beginPush(_ count: Int, _ kind: Kind, at time: Instant) -> [Int] {
         elements += (0..<count).map { _ in Element(kind: kind, sentAt: time) }
         return Array(elements.count - count..<elements.count)
     }
@@ -72,7 +72,7 @@ struct WorkRecord {
     }
 
     /// Marks elements that were refused, or popped by the transaction that pushed them.
-    mutating func without(_ numbers: [Int]) { for number in numbers { elements[number].isNone = true } }
+    mutating func without(_ numbers: [Int]) { for number in numbers { elements[number].mustNotAppear = true } }
 
     func word(_ number: Int) -> String { "\(name):\(number)" }
 
@@ -105,38 +105,40 @@ struct WorkRecord {
     // MARK: deliveries
 
     /// A reply with an element has left a node.
-    mutating func give(_ number: Int, _ giving: Giving) {
+    mutating func deliver(_ number: Int, _ delivery: Delivery) {
         let element = elements[number]
         given += 1
-        if element.isNone {
-            fail("element \(number), which was never to be seen, is given to connection \(giving.link) at \(seconds(giving.at))")
+        if element.mustNotAppear {
+            fail(
+                "element \(number), which must not appear, is delivered to connection \(delivery.link) at \(seconds(delivery.at))"
+            )
         }
-        if let before = element.givings.last {
+        if let before = element.deliveries.last {
             if before.mayReturn {
-                givenAgain += 1
+                redelivered += 1
             } else {
                 fail(
-                    "element \(number) was given to connection \(before.link) at \(seconds(before.at)), and is given to connection "
-                        + "\(giving.link) at \(seconds(giving.at))")
+                    "element \(number) was delivered to connection \(before.link) at \(seconds(before.at)), and is delivered to connection "
+                        + "\(delivery.link) at \(seconds(delivery.at))")
             }
         }
-        elements[number].givings.append(giving)
+        elements[number].deliveries.append(delivery)
         open.append(number)
     }
 
     /// A node's incarnation ends.
     ///
     /// - Parameter isOpen: whether the cluster may still put back what a connection was sent.
-    mutating func runEnds(machine: Int, run: UInt64, _ isOpen: (Int) -> Bool) {
+    mutating func incarnationEnds(machine: Int, generation: UInt64, _ isOpen: (Int) -> Bool) {
         var rest: [Int] = []
         for number in open {
-            guard let last = elements[number].givings.last, last.machine == machine, last.run == run else {
+            guard let last = elements[number].deliveries.last, last.machine == machine, last.generation == generation else {
                 rest.append(number)
                 continue
             }
             // A stream entry stays pending for its consumer and is not redelivered to another.
             if elements[number].kind != .stream {
-                elements[number].givings[elements[number].givings.count - 1].mayReturn = isOpen(last.link)
+                elements[number].deliveries[elements[number].deliveries.count - 1].mayReturn = isOpen(last.link)
             }
         }
         open = rest
@@ -174,25 +176,28 @@ struct WorkRecord {
     }
 
     /// Checks that every pushed element was either delivered or is still there, but not both.
-    func judge(_ remains: Remains) throws(Violation) {
+    func verify(_ remains: Remains) throws(Violation) {
         if let violation { throw violation }
         for (number, element) in elements.enumerated() {
             let there = remains.there[number] ?? 0
             let text = "element \(number), sent at \(seconds(element.sentAt)),"
             if element.kind == .stream {
-                if element.givings.isEmpty && remains.delivered.contains(number) && !remains.pending.contains(number) {
-                    throw Violation(.exactlyOnce, "\(text) was delivered to nobody and is not pending")
+                if element.deliveries.isEmpty && remains.delivered.contains(number) && !remains.pending.contains(number) {
+                    throw Violation(.exactlyOnce, "\(text) was never delivered and is not pending")
                 }
                 continue
             }
-            if element.isNone && there > 0 { throw Violation(.exactlyOnce, "\(text) was never to be seen, and is there") }
-            let most = 1 + element.givings.count { $0.mayReturn }
-            if element.givings.count + there > most {
-                throw Violation(
-                    .exactlyOnce, "\(text) was given \(element.givings.count) times, and is there \(there) times in the end")
+            if element.mustNotAppear && there > 0 {
+                throw Violation(.exactlyOnce, "\(text) must not appear, but is in the final state")
             }
-            if element.isAcknowledged && !element.isNone && !remains.isPartial && element.givings.count + there == 0 {
-                throw Violation(.exactlyOnce, "\(text) was put in, is not there, and was given to nobody")
+            let most = 1 + element.deliveries.count { $0.mayReturn }
+            if element.deliveries.count + there > most {
+                throw Violation(
+                    .exactlyOnce,
+                    "\(text) was delivered \(element.deliveries.count) times, and is in the final state \(there) times")
+            }
+            if element.isAcknowledged && !element.mustNotAppear && !remains.isPartial && element.deliveries.count + there == 0 {
+                throw Violation(.exactlyOnce, "\(text) was pushed, but is neither delivered nor in the final state")
             }
         }
     }
