@@ -27,6 +27,9 @@ package func administer(_ arguments: [String]) -> Int32 {
         return 0
     case .failure(let error):
         Console.error(error.text)
+        if error.text.contains("Unknown subcommand"), let name = redisClusterSubcommand(in: arguments) {
+            Console.error("To send the Redis command, run 'kvctl -- cluster \(name)'.\n")
+        }
         return usageExitCode
     case .run(let action, let values):
         do throws(Failure) {
@@ -37,6 +40,14 @@ package func administer(_ arguments: [String]) -> Int32 {
             return error.exitCode
         }
     }
+}
+
+/// The word after `cluster`, if it is a common subcommand of Redis's CLUSTER, which `kvctl cluster` hides.
+private func redisClusterSubcommand(in arguments: [String]) -> String? {
+    guard let index = arguments.firstIndex(of: "cluster"), index + 1 < arguments.count else { return nil }
+    let names: [String] = ["info", "nodes", "slots", "shards", "myid", "keyslot"]
+    let name: String = arguments[index + 1].lowercased()
+    return names.contains(name) ? name : nil
 }
 
 extension Tool.Action {

@@ -85,6 +85,9 @@ package enum Tool {
     static let nodes = Option(
         "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
+    static let restoredNodes = Option<Int>(
+        "nodes", help: "Number of nodes. Defaults to the number of voters in the original cluster.",
+        problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let clientPort = Option(
         "client-port", default: ClusterFile.defaults.clientPort, placeholder: "port",
         help: "Client port of node 1; the other nodes use the following ports.", problem: portProblem)
@@ -377,7 +380,8 @@ package enum Tool {
 
                                 kvctl --data ./new snapshot restore backup && kvctl --data ./new cluster up --detach
                             """,
-                        declares: [nodes, clientPort, peerPort, allowPartial, snapshotDirectory], action: .restoreSnapshot),
+                        declares: [restoredNodes, clientPort, peerPort, allowPartial, snapshotDirectory], action: .restoreSnapshot
+                    ),
                     ToolCommand(
                         "show", on: .files, abstract: "Shows the contents of a snapshot.", declares: [snapshotDirectory],
                         action: .showSnapshot),

@@ -13,18 +13,21 @@ package struct ConfigurationFile: Sendable {
     let option: Option<String>
     /// Options that control how the file is used, and so can't appear in it.
     let commandLineOnly: [DeclarationDescription]
+    private let unknownOptionHint: String
     private let read: @Sendable (String) -> Result<[UInt8], Unreadable>
 
     /// - Parameters:
     ///   - option: names the file.
     ///   - beside: other options that are allowed only on the command line.
+    ///   - unknownOptionHint: appended to the error for an unknown option that resembles no known one.
     ///   - read: returns the content of the file at a path.
     package init(
-        namedBy option: Option<String>, beside: [any Declaration] = [],
+        namedBy option: Option<String>, beside: [any Declaration] = [], unknownOptionHint: String = "",
         read: @escaping @Sendable (String) -> Result<[UInt8], Unreadable>
     ) {
         self.option = option
         commandLineOnly = [option.description] + beside.map { $0.description }
+        self.unknownOptionHint = unknownOptionHint
         self.read = read
     }
 
@@ -47,7 +50,7 @@ package struct ConfigurationFile: Sendable {
             separator: 0x0A, omittingEmptySubsequences: false)
         for (number, line) in zip(1..., lines) {
             do throws(Unreadable) {
-                guard let (declared, words) = try Self.setting(in: line, among: settings) else { continue }
+                guard let (declared, words) = try setting(in: line, among: settings) else { continue }
                 if let first = lineOf.updateValue(number, forKey: declared.name) {
                     throw Unreadable("'\(declared.name)' is already set on line \(first)")
                 }
@@ -61,20 +64,21 @@ package struct ConfigurationFile: Sendable {
 
     /// Parses a line into an option and its value as `Values` stores it (nil for a flag that is off). Nil for comments and blank
     /// lines.
-    private static func setting(
+    private func setting(
         in bytes: ArraySlice<UInt8>, among settings: [DeclarationDescription]
     ) throws(Unreadable) -> (DeclarationDescription, [String]?)? {
-        let line = trimmed(bytes)
+        let line = Self.trimmed(bytes)
         if line.isEmpty || line.first == UInt8(ascii: "#") { return nil }
         guard String(validating: line, as: UTF8.self) != nil, !line.contains(where: { $0 < 0x20 && $0 != 0x09 }) else {
             throw Unreadable("the line has control characters, or is not UTF-8")
         }
-        let head = line.prefix { !isBlank($0) && $0 != UInt8(ascii: "=") }
-        var rest = trimmed(line.dropFirst(head.count))
+        let head = line.prefix { !Self.isBlank($0) && $0 != UInt8(ascii: "=") }
+        var rest = Self.trimmed(line.dropFirst(head.count))
         if rest.first == UInt8(ascii: "=") { throw Unreadable("expected 'name value', without '='") }
         let name = String(decoding: head.prefix(100), as: UTF8.self)
         guard let declared = settings.first(where: { $0.name == name }) else {
-            throw Unreadable("unknown option" + suggestion(for: String(name.drop { $0 == "-" }), among: settings.map(\.name)))
+            let similar: String = suggestion(for: String(name.drop { $0 == "-" }), among: settings.map(\.name))
+            throw Unreadable("unknown option" + (similar.isEmpty ? unknownOptionHint : similar))
         }
         if rest.isEmpty { throw Unreadable("'\(name)' needs a value") }
         if rest.first == UInt8(ascii: "\"") {
@@ -82,7 +86,7 @@ package struct ConfigurationFile: Sendable {
                 throw Unreadable("expected a closing quote at the end of the line")
             }
             rest = rest.dropFirst().dropLast()
-        } else if rest.contains(where: isBlank) || rest.first == UInt8(ascii: "#") {
+        } else if rest.contains(where: Self.isBlank) || rest.first == UInt8(ascii: "#") {
             // A trailing comment would otherwise become part of a path or password.
             throw Unreadable("put a value with spaces in double quotes, and put comments on their own line")
         }

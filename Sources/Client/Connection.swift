@@ -29,6 +29,10 @@ package final class Connection {
     private let input = ByteBuffer(capacity: 16 << 10)
     private let output = ByteBuffer(capacity: 4 << 10)
     private var parser = ReplyParser()
+    private var hasReplied: Bool = false
+
+    /// A server that has never replied may be listening for peers or HTTP on this port.
+    private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
     /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.
     package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000)) throws(Failure) {
@@ -64,7 +68,7 @@ package final class Connection {
             switch stream.send(commands) {
             case .done: return
             case .wouldBlock: try wait(forRoom: true, deadline)
-            case .closed(_): throw Failure("\(address) closed the connection", isClosed: true)
+            case .closed(_): throw Failure("\(address) closed the connection\(portAdvice)", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
             case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
             }
@@ -77,6 +81,7 @@ package final class Connection {
             switch parser.next(in: input.view) {
             case .reply(let reply, let consumed):
                 input.consume(consumed)
+                hasReplied = true
                 return reply
             case .failure(let error): throw Failure("\(address): \(error.text)")
             case .incomplete(let consumed, let need):
@@ -93,7 +98,8 @@ package final class Connection {
             case .wouldBlock: try wait(forRoom: false, deadline)
             case .closed(let hadUnread):
                 throw Failure(
-                    "\(address) closed the connection\(hadUnread ? " before reading the whole request" : "")", isClosed: true)
+                    "\(address) closed the connection\(hadUnread ? " before reading the whole request" : "")\(portAdvice)",
+                    isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
             case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
             }
@@ -106,7 +112,7 @@ package final class Connection {
             let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))
             if stream.wait(forRoom: forRoom, until: until) { return }
             try stop?.check()
-            if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time", isTimeout: true) }
+            if monotonicNow() >= deadline { throw Failure("\(address) did not respond in time\(portAdvice)", isTimeout: true) }
         }
     }
 }

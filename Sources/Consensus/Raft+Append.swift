@@ -21,7 +21,7 @@ extension Raft {
         guard take(append.entries) else { return }
         checkSafety(
             last <= commitIndex || log.term(at: last) == append.entries.last?.term ?? append.previousTerm,
-            "the log is the leader's as far as it is acknowledged")
+            "the acknowledged part of the log matches the leader's")
         commit(through: min(append.commitIndex, last))
         acknowledge(through: last, round: append.readRound, to: leader)
     }

@@ -73,11 +73,11 @@ extension Raft {
         switch message.body {
         case .appendResponse(let response):
             guard case .accepted(let index) = response.outcome else { break }
-            checkSafety(index <= durableIndex, "what is acknowledged is durable")
-        case .installStateFileResponse(let index, _): checkSafety(index <= durableIndex, "what is acknowledged is durable")
+            checkSafety(index <= durableIndex, "acknowledged entries are durable")
+        case .installStateFileResponse(let index, _): checkSafety(index <= durableIndex, "acknowledged entries are durable")
         case .voteResponse:
             checkSafety(
-                savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a vote that is given is durable")
+                savedHardState.vote == message.to && hardStateSequence <= durableSequence, "a granted vote is durable")
         default: break
         }
         if message.to == options.id {

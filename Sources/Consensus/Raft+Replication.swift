@@ -173,7 +173,7 @@ extension Raft {
     mutating func receiveAppendResponse(_ outcome: Message.AppendResponse.Outcome, from position: Int) {
         switch outcome {
         case .accepted(let matchIndex):
-            checkSafety(matchIndex <= log.lastIndex, "a follower acknowledges what its leader has")
+            checkSafety(matchIndex <= log.lastIndex, "a follower acknowledges only entries that its leader has")
             guard matchIndex <= log.lastIndex else { return }
             progress[position].acknowledge(through: matchIndex, now: clock)
             advanceCommit()
@@ -210,7 +210,7 @@ extension Raft {
 
     mutating func receiveInstallResponse(index: LogIndex, succeeded: Bool, from position: Int) {
         guard progress[position].state == .stateFile, index >= progress[position].stateFileIndex else { return }
-        checkSafety(!succeeded || index <= log.lastIndex, "a follower acknowledges what its leader has")
+        checkSafety(!succeeded || index <= log.lastIndex, "a follower acknowledges only entries that its leader has")
         if succeeded {
             progress[position].matchIndex = max(progress[position].matchIndex, index)
         }

@@ -68,11 +68,11 @@ package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertibl
     package var description: String {
         switch self {
         case .tooManyOpen(let limit): "\(limit) snapshots are open already, which is the limit"
-        case .tooManyMembers(let limit): "a snapshot names at most \(limit) nodes"
+        case .tooManyMembers(let limit): "a snapshot can include at most \(limit) nodes"
         case .noParticipants: "a snapshot needs participants"
         case .timeLimitOutOfRange: "the time limit is zero or over the node's limit"
-        case .nodeNumberTooLarge(let limit): "only nodes with numbers up to \(limit) can begin a snapshot"
-        case .idsExhausted: "an id far in the future was seen: there are no larger ones"
+        case .nodeNumberTooLarge(let limit): "only nodes with ids up to \(limit) can start a snapshot"
+        case .idsExhausted: "snapshot ids are exhausted: this node has seen an id far in the future"
         }
     }
 }

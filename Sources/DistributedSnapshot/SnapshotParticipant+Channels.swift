@@ -47,13 +47,13 @@ extension SnapshotParticipant {
         guard let index = position(peer), let incoming = peers[index].incoming else { return .refuse }
         if incoming.isBroken { return .refuse }
         if incoming.number == nil {
-            damage(index, "a frame came before the channel's opening")
+            damage(index, "a frame arrived before the channel was opened")
             return .refuse
         }
         if colour != incoming.colour {
             // The sender recorded a snapshot whose marker did not arrive here. Delivering the frame could put its receipt into a
             // cut that lacks its sending. The next channel will start with all the markers.
-            damage(index, "a frame has colour \(colour), the last marker was of \(incoming.colour): a marker was lost")
+            damage(index, "a frame has colour \(colour), but the last marker had colour \(incoming.colour): a marker was lost")
             return .refuse
         }
         peers[index].incoming?.delivered = incoming.delivered + 1
@@ -67,10 +67,10 @@ extension SnapshotParticipant {
         guard let index = position(peer), let incoming = peers[index].incoming, !incoming.isBroken else { return }
         guard let message = SnapshotMessage.decode(payload) else { return damage(index, "a snapshot message is malformed") }
         if case .opening(let opening) = message {
-            if incoming.number != nil { return damage(index, "a second opening came") }
+            if incoming.number != nil { return damage(index, "the channel was opened twice") }
             take(opening, from: index)
         } else if incoming.number == nil {
-            return damage(index, "a snapshot message came before the channel's opening")
+            return damage(index, "a snapshot message arrived before the channel was opened")
         } else {
             switch message {
             case .opening: break

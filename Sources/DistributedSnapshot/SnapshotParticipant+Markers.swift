@@ -38,7 +38,9 @@ extension SnapshotParticipant {
         if marker.id == incoming.colour { return }  // A duplicate marker.
         if previous != incoming.colour {
             return damage(
-                index, "the marker of \(marker.id) follows \(previous), the last one was of \(incoming.colour): one was lost")
+                index,
+                "the marker of \(marker.id) follows \(previous), but the last marker had colour \(incoming.colour): a marker was lost"
+            )
         }
         peers[index].incoming?.colour = marker.id
         take(marker, from: peers[index].node, isOpening: false)

@@ -52,7 +52,9 @@ extension SnapshotParticipant {
         if open[index].report != nil { return }
         let report = SnapshotReport(id: open[index].id, run: NodeRun(node, options.incarnation), body: body)
         open[index].report = report
-        if case .missing(let reason) = body { effects.append(.log("snapshot \(report.id): no part of this node: \(reason)")) }
+        if case .missing(let reason) = body {
+            effects.append(.log("snapshot \(report.id): this node recorded no part: \(reason)"))
+        }
         if open[index].marker.initiator == node {
             take(report, from: node)
         } else {
@@ -86,7 +88,7 @@ extension SnapshotParticipant {
         for index in open.indices where open[index].part?.isHolding == true {
             open[index].part?.isHolding = false
             open[index].part?.keptHold = false
-            effects.append(.log("snapshot \(open[index].id) is not strict: replies were held as long as they may be"))
+            effects.append(.log("snapshot \(open[index].id) is not strict: the time limit for holding back replies was reached"))
         }
         updateHold()
     }
@@ -124,9 +126,9 @@ extension SnapshotParticipant {
         let manifest = SnapshotManifest(marker: open[index].marker, reports: reports, allowsPartial: collection.allowsPartial)
         check(
             manifest.outcome != .complete || collection.answers.allSatisfy { $0.report != nil },
-            "complete means that all answered")
+            "a snapshot is complete only if all nodes answered")
         for contradiction in manifest.contradictions {
-            effects.append(.log("snapshot \(id) contradicts itself: \(contradiction)"))
+            effects.append(.log("snapshot \(id) is inconsistent: \(contradiction)"))
         }
         effects.append(.finished(manifest))
         announceEnd(id, manifest.outcome)

@@ -39,6 +39,10 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
         case .connect(let refusals):
             "can't connect to "
                 + refusals.map { "\($0.address): \(errorText($0.code).lowercased())" }.joined(separator: ", ")
+        case .directory(let path, let operation, let code)
+        where operation == "make data directory" && (code == EACCES || code == EPERM || code == EROFS):
+            "can't \(operation) \(path): \(errorText(code)); make its parent directory writable for this user, "
+                + "or choose another directory with --data"
         case .directory(let path, let operation, let code):
             "can't \(operation) \(path): \(errorText(code)); \(directoryAdvice(code))"
         case .directoryInUse(let path, let process):

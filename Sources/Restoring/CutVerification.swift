@@ -9,7 +9,10 @@ import Node
 package struct CutVerification {
     /// The result of checking one invariant.
     package struct Check: Equatable, Sendable {
+        /// Identifies the check in JSON output, so it must not change.
         package let name: String
+        /// Describes the check in text output.
+        package let label: String
         /// The unit of `count`, such as "frames" or "entries".
         package let items: String
         package internal(set) var count = 0
@@ -31,16 +34,24 @@ package struct CutVerification {
         self.manifest = manifest
         self.parts = parts
         self.damaged = damaged
-        check("the parts are the ones that the manifest names", "parts", checkParts)
-        check("no frame is received that was not sent; what is in flight is there", "frames", checkChannels)
-        check("a term has one leader", "leaders and messages", checkLeaders)
-        check("logs that share an entry are equal before it", "entries", checkLogs)
-        check("equal applied indexes have equal databases", "pairs", checkDigests)
-        check("what is committed is in the logs of a majority", "commit indexes", checkCommits)
+        check("the parts are the ones that the manifest names", label: "the parts match the manifest", "parts", checkParts)
+        check(
+            "no frame is received that was not sent; what is in flight is there",
+            label: "every received frame was sent, and in-flight frames are recorded", "frames", checkChannels)
+        check("a term has one leader", label: "each term has at most one leader", "leaders and messages", checkLeaders)
+        check(
+            "logs that share an entry are equal before it", label: "logs that share an entry are identical up to it", "entries",
+            checkLogs)
+        check(
+            "equal applied indexes have equal databases", label: "nodes at the same applied index have the same data", "pairs",
+            checkDigests)
+        check(
+            "what is committed is in the logs of a majority", label: "committed entries are in the logs of a quorum",
+            "commit indexes", checkCommits)
     }
 
-    private mutating func check(_ name: String, _ items: String, _ body: (inout Check) -> Void) {
-        var check = Check(name: name, items: items)
+    private mutating func check(_ name: String, label: String, _ items: String, _ body: (inout Check) -> Void) {
+        var check = Check(name: name, label: label, items: items)
         body(&check)
         checks.append(check)
     }
@@ -56,13 +67,13 @@ package struct CutVerification {
             }
             check.count += 1
             if found.part.id != manifest.id {
-                check.problems.append("node \(listed.run.node): its part is of snapshot \(found.part.id)")
+                check.problems.append("node \(listed.run.node): its part belongs to snapshot \(found.part.id)")
             } else if found.part.run != listed.run || found.part.summary != listed.summary {
-                check.problems.append("node \(listed.run.node): its part is not the one that the manifest names")
+                check.problems.append("node \(listed.run.node): its part does not match the manifest")
             }
         }
         for part in parts where !manifest.parts.contains(where: { $0.run.node == part.part.run.node }) {
-            check.problems.append("node \(part.part.run.node) has a part that the manifest does not name")
+            check.problems.append("node \(part.part.run.node) has a part that is not in the manifest")
         }
     }
 
@@ -82,7 +93,7 @@ package struct CutVerification {
                 if channel.isTruncated { continue }
                 let frames = SnapshotPart.frames(of: content)
                 if UInt64(frames.count) != channel.inFlight {
-                    check.problems.append("\(name): \(frames.count) frames of \(channel.inFlight) are there")
+                    check.problems.append("\(name): \(frames.count) of \(channel.inFlight) in-flight frames were recorded")
                 }
                 for frame in frames where !CutVerification.isFrame(frame) {
                     check.problems.append("\(name): a frame in flight can't be read")
@@ -119,7 +130,7 @@ package struct CutVerification {
                     guard let message = CutVerification.message(frame, from: channel.from.node, to: receiver.part.run.node)
                     else { continue }
                     switch message.body {
-                    case .append, .heartbeat: note(message.term, message.from, "has sent as leader")
+                    case .append, .heartbeat: note(message.term, message.from, "sent a message as leader")
                     default: break
                     }
                 }
@@ -162,7 +173,7 @@ package struct CutVerification {
         }
         for entry in one.tail where entry.index <= shared {
             guard let same = other.tail.first(where: { $0.index == entry.index }) else { continue }
-            if same != entry { check.problems.append("\(names) hold different entries \(entry.index) of one term") }
+            if same != entry { check.problems.append("\(names) have different entries at index \(entry.index) in the same term") }
         }
     }
 

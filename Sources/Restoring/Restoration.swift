@@ -85,7 +85,7 @@ package struct Restoration {
             if position > 0, parts[position - 1].part.run.node == node { throw .notOneCut("node \(node) has two parts") }
             if part.header.clusterID != parts[0].header.clusterID {
                 throw .notOneCut(
-                    "node \(node): its part is of cluster \(part.header.clusterID), that of node \(parts[0].part.run.node) is of cluster "
+                    "node \(node): its part belongs to cluster \(part.header.clusterID), but node \(parts[0].part.run.node)'s belongs to cluster "
                         + "\(parts[0].header.clusterID)")
             }
         }
@@ -149,10 +149,10 @@ package struct Restoration {
         var term = part.state.appliedTerm
         guard part.machine.appliedIndex == part.state.appliedIndex,
             entries.count == Int(end.rawValue - part.state.appliedIndex.rawValue)
-        else { throw .notApplicable(node, "its entries do not reach from its database to entry \(end)") }
+        else { throw .notApplicable(node, "its log has a gap between its applied state and entry \(end)") }
         for entry in entries {
             if entry.term < term || part.state.logTerm(at: entry.index) != entry.term {
-                throw .notApplicable(node, "entry \(entry.index) is not of the term that its log says")
+                throw .notApplicable(node, "entry \(entry.index) has a different term than its log metadata")
             }
             term = entry.term
             if entry.kind == .command && !entry.payload.withView({ CommandBatch.validatePayload($0) }) {
@@ -177,10 +177,10 @@ package enum RestorationError: Error, Equatable, Sendable, CustomStringConvertib
     package var description: String {
         switch self {
         case .noParts: "there are no parts"
-        case .worthless(let id, let outcome): "snapshot \(id) is \(outcome): there is nothing to be restored"
+        case .worthless(let id, let outcome): "snapshot \(id) is \(outcome): there is nothing to restore"
         case .partsMissing(let nodes):
             "the parts of some nodes are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
-        case .notOneCut(let problem): "the parts are not of one cut: \(problem)"
+        case .notOneCut(let problem): "the parts do not form a consistent snapshot: \(problem)"
         case .notApplicable(let node, let reason): "the part of node \(node) can't be restored: \(reason)"
         }
     }

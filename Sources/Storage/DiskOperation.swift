@@ -81,8 +81,8 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .damaged(let file, let offset, let reason): "\(file) is damaged at offset \(offset): \(reason)"
-        case .wrongIdentity(let file, let reason): "\(file) is not of this node: \(reason)"
-        case .unsupportedVersion(let file, let version): "\(file) has format version \(version), which this version can't read"
+        case .wrongIdentity(let file, let reason): "\(file) does not belong to this node: \(reason)"
+        case .unsupportedVersion(let file, let version): "\(file) has format version \(version), which this release can't read"
         case .system(let file, let operation, let reason): "can't \(operation) \(file): \(reason)"
         }
     }

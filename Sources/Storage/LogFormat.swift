@@ -110,7 +110,9 @@ struct SegmentHeader: Equatable {
     static func decode(_ view: ByteView) -> Decoded {
         let size = LogFormat.segmentHeaderBytes
         guard view.count >= size else { return .none("the file is shorter than a segment header") }
-        guard view.integer(at: 0, as: UInt64.self) == LogFormat.segmentMagic else { return .none("there is no segment header") }
+        guard view.integer(at: 0, as: UInt64.self) == LogFormat.segmentMagic else {
+            return .none("the segment header is missing")
+        }
         guard CRC32C.checksum(view.slice(0, size - 4)) == view.integer(at: size - 4, as: UInt32.self) else {
             return .none("the segment header's checksum is wrong")
         }
@@ -246,9 +248,9 @@ extension RecordHeader {
     /// Reads and verifies the record at the front of `view`.
     static func decode(_ view: ByteView, secret: LogSecret) -> Decoded {
         let size = LogFormat.recordHeaderBytes
-        guard view.count >= size else { return .bad("a record header is cut short") }
+        guard view.count >= size else { return .bad("a record header is truncated") }
         let payloadBytes = Int(view.integer(at: 4, as: UInt32.self))
-        guard payloadBytes <= view.count - size else { return .bad("a record's length leads out of its frame") }
+        guard payloadBytes <= view.count - size else { return .bad("a record extends past the end of its frame") }
         let checksum = view.integer(at: 0, as: UInt32.self)
         guard CRC32C.checksum(view.slice(4, size - 4 + payloadBytes), continuing: secret.recordSeed) == checksum else {
             return .bad("a record's checksum is wrong")

@@ -119,10 +119,10 @@ package struct LogInspector {
             do {
                 try identity.requireEqual(to: header.identity, in: name.text)
                 if header.number < number { segment.verdict = .unused("recycled, not in use yet") }
-                if header.number > number { segment.verdict = .bad("its header has another number") }
+                if header.number > number { segment.verdict = .bad("its header has a different segment number") }
                 if header.byteCount != reader.size { segment.verdict = .bad("it should have \(header.byteCount) bytes") }
                 if segment.verdict == .good, expected != 0, header.firstSequence != expected {
-                    segment.verdict = .bad("frame \(expected) should come next")
+                    segment.verdict = .bad("expected frame \(expected)")
                 }
                 if segment.verdict == .good { expected = header.firstSequence }
             } catch {
@@ -159,14 +159,14 @@ package struct LogInspector {
             file: reader.name, offset: start, sequence: header.sequence, kind: .frame, byteCount: header.totalBytes,
             detail: header.recordCount == 0 ? "seal" : "\(header.recordCount) records", verdict: .good)
         let whole = try reader.peek(header.totalBytes)
-        let fault = whole.map { header.fault(in: $0, secret: secret) } ?? ("it leads out of the file", 0)
+        let fault = whole.map { header.fault(in: $0, secret: secret) } ?? ("it extends past the end of the file", 0)
         if let fault {
             frame.verdict = .bad(fault.reason)
             if let tornTail, tornTail.file == reader.name.text, tornTail.offset == start {
                 frame.verdict = .unused("never completed: \(fault.reason)")
             }
         } else if expected != 0, header.sequence != expected {
-            frame.verdict = .bad("frame \(expected) should come next")
+            frame.verdict = .bad("expected frame \(expected)")
         }
         expected = header.sequence &+ 1
         body(frame)
@@ -232,7 +232,7 @@ package struct LogInspector {
         switch header.type {
         case .trimmed: return (.trimmed, "frames before \(header.index)")
         case .standing where header.index & LogFormat.divergedFlag != 0: return (.standing, "diverged from the majority")
-        case .standing: return (.standing, header.index == 0 ? "whole" : "came back with less than it had")
+        case .standing: return (.standing, header.index == 0 ? "healthy" : "lost data, resyncing")
         case .peer:
             guard let memory = PeerMemory(run: header.index, term: header.term, payload: payload) else {
                 return (.peer, "unreadable")
@@ -240,7 +240,7 @@ package struct LogInspector {
             let vote = memory.votedIn == .zero ? "" : ", voted for this node in term \(memory.votedIn)"
             return (
                 .peer,
-                "node \(memory.node), run \(memory.run), had entry \(memory.index) in term \(memory.term)\(vote), spoken with in run \(memory.knownIn)"
+                "node \(memory.node), incarnation \(memory.run), had entry \(memory.index) in term \(memory.term)\(vote), seen by this node's incarnation \(memory.knownIn)"
             )
         default: return (.incarnation, "\(header.index)")
         }

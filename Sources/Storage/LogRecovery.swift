@@ -143,7 +143,7 @@ struct LogRecovery {
                 throw .damaged(
                     file: used[position - 1].name.text, offset: log.position,
                     reason: "frame \(log.nextSequence) is missing or damaged, "
-                        + "and \(file.name) goes on with frame \(header.firstSequence)")
+                        + "and \(file.name) continues with frame \(header.firstSequence)")
             }
             log.segments.append(
                 LogSegment(number: file.number, byteCount: file.size, firstSequence: header.firstSequence))
@@ -166,7 +166,7 @@ struct LogRecovery {
             let header = FrameHeader.decode(block, secret: log.secret),
             header.belongs(to: file.number, offset: reader.offset), header.sequence == log.nextSequence
         {
-            var fault: (reason: String, offset: Int)? = ("it leads out of the file", 0)
+            var fault: (reason: String, offset: Int)? = ("it extends past the end of the file", 0)
             if let frame = try reader.peek(header.totalBytes) {
                 fault = header.fault(in: frame, secret: log.secret)
                 if fault == nil { try deliver(header, frame, file: file.name, at: reader.offset, visitor: &visitor) }
@@ -258,7 +258,7 @@ struct LogRecovery {
             try place(header, at: offset)
             visitor.entry(group: header.group, index: index, term: term, kind: kind, payload: payload)
         case .hardState:
-            guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote names no node") }
+            guard header.index <= UInt64(UInt32.max) else { throw Misplaced(reason: "a vote has an invalid node id") }
             let state = HardState(term: term, vote: header.index == 0 ? nil : NodeID(UInt32(header.index)))
             log.groups[log.slot(of: header.group)].hardState = state
             visitor.hardState(group: header.group, state)
@@ -271,18 +271,18 @@ struct LogRecovery {
             visitor.incarnation(Incarnation(header.index))
         case .base:
             let slot = log.slot(of: header.group)
-            guard index >= log.groups[slot].base else { throw Misplaced(reason: "a base goes back to index \(index)") }
+            guard index >= log.groups[slot].base else { throw Misplaced(reason: "the log's base moves back to index \(index)") }
             log.groups[slot].rebase(through: index, term: term)
             visitor.base(group: header.group, index: index, term: term)
         case .restart:
             let slot = log.slot(of: header.group)
-            guard index >= log.groups[slot].base else { throw Misplaced(reason: "a log begins anew before its base") }
+            guard index >= log.groups[slot].base else { throw Misplaced(reason: "the log restarts at an index before its base") }
             log.groups[slot].restart(behind: index, term: term)
             log.groups[slot].hasEntries = true
             visitor.restart(group: header.group, index: index, term: term)
         case .peer:
             guard let memory = PeerMemory(run: header.index, term: header.term, payload: payload) else {
-                throw Misplaced(reason: "what it remembers of another node makes no sense")
+                throw Misplaced(reason: "a peer state record is invalid")
             }
             log.remember(memory)
         case .standing:
@@ -358,7 +358,7 @@ struct LogRecovery {
             guard let needed = group.locations.firstSegment, needed < log.segments[0].number else { continue }
             throw .damaged(
                 file: LogFormat.fileName(segment: needed).text, offset: 0,
-                reason: "it holds entries that are needed, but the log was trimmed behind it")
+                reason: "it holds entries that are needed, but the log was trimmed past it")
         }
         // A segment's header bounds the format of its frames, so continue in a new segment if this one is of an older version.
         if let last = used.last, let header = last.header, header.version < LogFormat.version { log.position = last.size }

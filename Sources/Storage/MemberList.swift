@@ -36,7 +36,7 @@ package struct MemberList: Equatable, Sendable, CustomStringConvertible {
     package static func decode(_ bytes: ByteView) throws(StorageError) -> MemberList {
         func damaged(_ reason: String) -> StorageError { .damaged(file: fileName.text, offset: 0, reason: reason) }
         guard bytes.count >= 24, bytes.integer(at: 0, as: UInt64.self) == magic else {
-            throw damaged("it does not begin as a list of members")
+            throw damaged("it is not a member list file")
         }
         let end = bytes.count - 4
         guard CRC32C.checksum(bytes.slice(0, end)) == bytes.integer(at: end, as: UInt32.self) else {
@@ -45,7 +45,7 @@ package struct MemberList: Equatable, Sendable, CustomStringConvertible {
         let found = bytes.integer(at: 8, as: UInt32.self)
         guard found == version else { throw .unsupportedVersion(file: fileName.text, version: found) }
         guard Int(bytes.integer(at: 12, as: UInt32.self)) == (end - 16) / 4, end % 4 == 0 else {
-            throw damaged("it has \(bytes.count) bytes, which is not what its members take")
+            throw damaged("it has \(bytes.count) bytes, which does not match its number of members")
         }
         return MemberList(stride(from: 16, to: end, by: 4).map { NodeID(bytes.integer(at: $0, as: UInt32.self)) })
     }

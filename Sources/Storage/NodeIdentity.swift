@@ -46,7 +46,7 @@ package struct NodeIdentity: Equatable, Sendable {
             throw .damaged(file: file, offset: 0, reason: "it has \(bytes.count) bytes instead of \(fileBytes)")
         }
         guard bytes.integer(at: 0, as: UInt64.self) == LogFormat.identityMagic else {
-            throw .damaged(file: file, offset: 0, reason: "it does not begin as an identity file")
+            throw .damaged(file: file, offset: 0, reason: "it is not an identity file")
         }
         guard CRC32C.checksum(bytes.slice(0, 40)) == bytes.integer(at: 40, as: UInt32.self) else {
             throw .damaged(

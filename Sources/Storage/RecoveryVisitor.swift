@@ -36,7 +36,7 @@ package struct RecoveryReport: Equatable, Sendable {
         package var byteCount: Int
         package var reason: String
         package var description: String {
-            "\(file): cut off frame \(sequence), \(byteCount) bytes at offset \(offset), which was never completed (\(reason))"
+            "\(file): truncated frame \(sequence), \(byteCount) bytes at offset \(offset), which was never completed (\(reason))"
         }
     }
     /// Nil when the log ends at a whole frame.

@@ -80,9 +80,9 @@ extension FrameHeader {
                 offset += header.totalBytes
             }
         }
-        if offset != end { return ("a record's length leads out of its frame", end) }
+        if offset != end { return ("a record extends past the end of its frame", end) }
         if records != recordCount { return ("it has \(records) records instead of \(recordCount)", 0) }
-        if checksums != recordsChecksum { return ("its records are not the ones that were written in it", 0) }
+        if checksums != recordsChecksum { return ("its records do not match the frame's checksum", 0) }
         return nil
     }
 }

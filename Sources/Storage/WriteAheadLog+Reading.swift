@@ -98,17 +98,17 @@ extension WriteAheadLog {
         _ index: LogIndex, at offset: Int, payloadBytes: Int, of read: PendingRead, bytes: ByteView
     ) throws(StorageError) -> Entry {
         func damaged(_ reason: String) -> StorageError {
-            .damaged(file: read.segment.name.text, offset: read.start + offset, reason: "entry \(index) was read back: \(reason)")
+            .damaged(file: read.segment.name.text, offset: read.start + offset, reason: "can't read entry \(index): \(reason)")
         }
         let size = LogFormat.recordHeaderBytes + payloadBytes
-        guard offset + size <= bytes.count else { throw damaged("the file is shorter than it was") }
+        guard offset + size <= bytes.count else { throw damaged("the file was truncated") }
         let view = bytes.slice(offset, size)
         switch RecordHeader.decode(view, secret: secret) {
         case .bad(let reason): throw damaged(reason)
         case .good(let header, _):
             guard header.type == .entry, header.group == read.group, header.index == index.rawValue,
                 let kind = Entry.Kind(rawValue: header.kind)
-            else { throw damaged("another record lies there") }
+            else { throw damaged("found a different record at its offset") }
             return Entry(term: Term(header.term), index: index, kind: kind, payload: header.payload(in: view).array)
         }
     }

@@ -212,7 +212,7 @@ struct ExportRun {
     func text(_ seconds: Double) -> String {
         "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
             + "RDB version \(RDBFormat.versionWritten)) in \(fixed(seconds, 1)) s\n"
-            + (libraries == 0 ? "" : "the file includes \(libraries) function libraries\n")
+            + (libraries == 0 ? "" : "the file includes \(counted(libraries, "function library", "function libraries"))\n")
             + (withoutFieldTTLs == 0
                 ? "" : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL\n")
     }

@@ -33,9 +33,13 @@ struct ImportedLibraries {
     /// Empty if the file has no libraries.
     var lines: [String] {
         if count == 0 { return [] }
-        var lines = ["  \(imported) of \(count) function libraries were loaded"]
-        if kept > 0 { lines.append("  \(kept) libraries already existed and were kept; --replace overwrites them") }
-        if let firstRefusal { lines.append("  \(count - imported - kept) libraries were refused; first error: \(firstRefusal)") }
+        var lines = ["  \(imported) of \(counted(count, "function library was", "function libraries were")) loaded"]
+        if kept == 1 { lines.append("  1 library already existed and was kept; --replace overwrites it") }
+        if kept > 1 { lines.append("  \(kept) libraries already existed and were kept; --replace overwrites them") }
+        if let firstRefusal {
+            let refused: String = counted(count - imported - kept, "library was", "libraries were")
+            lines.append("  \(refused) refused; first error: \(firstRefusal)")
+        }
         return lines
     }
 }

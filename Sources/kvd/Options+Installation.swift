@@ -17,7 +17,10 @@ extension Options {
             ("FILES", "The systemd service 'coracle' reads /etc/coracle/kvd.conf and keeps its data in /var/lib/coracle."),
             ("SEE ALSO", "kvctl(1), and the guides in share/doc/coracle of the installation."),
         ],
-        configuration: ConfigurationFile(namedBy: configurationPath, beside: [checkOnly]) { path in
+        configuration: ConfigurationFile(
+            namedBy: configurationPath, beside: [checkOnly],
+            unknownOptionHint: ". See 'kvd --help'; Redis parameters such as maxmemory are set with CONFIG SET, not in this file"
+        ) { path in
             guard let file = fopen(path, "re") else { return .failure(.init(String(cString: strerror(errno)))) }
             defer { fclose(file) }
             var bytes = [UInt8](repeating: 0, count: ConfigurationFile.bytesMax + 1)

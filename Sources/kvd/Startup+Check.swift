@@ -11,8 +11,10 @@ extension Startup {
             if let flaw = try Credentials(options.security).flaws.first { throw Options.Problem(message: flaw) }
             let node = options.node
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
+            let cluster: String =
+                node.members.count == 1 ? "a single-node cluster" : MemberList(node.members.map(\.id)).description
             print(
-                "ok: node \(node.id) of \(MemberList(node.members.map(\.id))), clients at \(options.clientAddress), peers at "
+                "ok: node \(node.id) of \(cluster), clients at \(options.clientAddress), peers at "
                     + "\(options.peerAddress), \(hasData ? "existing data" : "no data yet") in \(options.dataPath)")
             if node.members.count == 1 {
                 print("note: without --peers, a node with an empty data directory forms a single-node cluster")
@@ -34,7 +36,10 @@ extension Startup {
             || address == "\(options.clientAddress)" && options.clientAddress.port != 0
                 && options.clientAddress != options.peerAddress
         {
-            throw Options.Problem(message: "--peers lists \(address) for two nodes, or it is this node's client address")
+            if members.count(where: { $0 == address }) > 1 {
+                throw Options.Problem(message: "--peers lists \(address) for two nodes; each node needs its own peer address")
+            }
+            throw Options.Problem(message: "--peers lists \(address), which is this node's client address; list peer addresses")
         }
         for address in addresses {
             if address.port != 0 && addresses.count(where: { $0 == address }) > 1 {

@@ -11,7 +11,9 @@ import Testing
 
     private func parse(_ file: some Sequence<UInt8>, _ words: [String] = []) -> Invocation<Int> {
         let bytes = Array(file)
-        let configuration = ConfigurationFile(namedBy: Option("config", help: "A file.")) { _ in .success(bytes) }
+        let configuration = ConfigurationFile(namedBy: Option("config", help: "A file."), unknownOptionHint: ". Hint") { _ in
+            .success(bytes)
+        }
         return ToolCommand("serve", abstract: "Serves.", declares: [id, secret, speed, quiet], action: 0)
             .installed(Installation(configuration: configuration)).parse(["--config", "f"] + words)
     }
@@ -38,7 +40,7 @@ import Testing
     @Test(arguments: [
         ("", "f: 'id' is not set"), ("\nid one", "f:2: 'id' expects an integer"), ("id", "f:1: 'id' needs a value"),
         ("id 1\nid 2", "f:2: 'id' is already set on line 1"), ("secert hush", "f:1: unknown option. Did you mean 'secret'?"),
-        ("hush", "f:1: unknown option"), ("config g", "f:1: unknown option"), ("secret=hush", "f:1: expected 'name value'"),
+        ("hush", "f:1: unknown option. Hint"), ("config g", "f:1: unknown option"), ("secret=hush", "f:1: expected 'name value'"),
         ("secret hush # mine", "f:1: put a value with spaces"), ("secret \"hush", "f:1: expected a closing quote"),
         ("secret hush\0", "f:1: the line has control"), ("quiet 1", "f:1: 'quiet' expects 'on' or 'off'"),
     ])

@@ -132,7 +132,10 @@ extension ClusterTests {
                 ("node-2.part", Data(), "node-2.part' is damaged", "empty"),
                 ("node-2.part", try bytes("\(good)/node-1.part"), "node-2.part' is the part of node 1", "swapped"),
                 ("node-2.part", try bytes("\(later)/node-2.part"), "node-2.part' belongs to snapshot", "of a later snapshot"),
-                ("node-2.part", try bytes("\(strange)/node-2.part"), "node-2.part' is not of this", "of another cluster"),
+                (
+                    "node-2.part", try bytes("\(strange)/node-2.part"), "node-2.part' does not belong to this",
+                    "of another cluster"
+                ),
                 ("node-2.part", version(part, 9), "node-2.part' has format version 9", "a newer format"),
                 ("node-2.part", version(part, 0), "node-2.part' has format version 0", "an older format"),
                 ("node-2.part", manifest, "node-2.part' is damaged", "a manifest instead of a part"),

@@ -110,7 +110,7 @@ extension ClusterTests {
             let script = "mount -t tmpfs -o ro,size=1m none '\(place.path)' && exec \"$@\""
             expect(
                 try run([], data: "\(place.path)/data", wrapper: ["unshare", "-m", "sh", "-c", script, "sh"]), exits: 1,
-                saying: "\(place.path)/data", "Read-only file system", "make it writable")
+                saying: "\(place.path)/data", "Read-only file system", "make its parent directory writable")
         }
 
         /// A command prefix that runs a program as an unprivileged user.

@@ -162,6 +162,7 @@ extension ClusterTests {
             #expect(try cluster.expect("snapshot", "show", whole).contains("channel 1 -> 2"))
             let verified = try cluster.expect("snapshot", "verify", whole)
             #expect(verified.contains("ok") && !verified.contains("FAILED"), "\(verified)")
+            #expect(verified.contains(" passed verification"), "\(verified)")
             #expect(try cluster.expect("snapshot", "list").split(separator: "\n").count == 3)
             let again = try cluster.run("snapshot", "take", whole)
             #expect(again.ending == .exited(1) && again.errors.contains("not empty"), "\(again)")
@@ -187,6 +188,7 @@ extension ClusterTests {
                 #expect(files.createFile(atPath: first, contents: bytes))
                 let bad = try cluster.run("snapshot", "verify", whole)
                 #expect(bad.ending == .exited(1) && (bad.output + bad.errors).contains("node"), "\(bad)")
+                #expect(!bad.output.contains("passed verification"), "\(bad)")
             }
             #expect(files.createFile(atPath: first, contents: good))
             try cluster.expect("snapshot", "verify", whole)

@@ -13,7 +13,7 @@ import Testing
 
     private static let invalidStates: [(String, @Sendable (inout Raft) -> Void)] = [
         ("applied", { raft in raft.appliedIndex = LogIndex(99) }),
-        ("handed out", { raft in raft.handedIndex = LogIndex(99) }),
+        ("but is not committed", { raft in raft.handedIndex = LogIndex(99) }),
         ("commit index", { raft in raft.commitIndex = LogIndex(99) }),
         ("an entry of term", { raft in raft.term = Term(1) }),
         ("durable", { raft in raft.durableIndex = LogIndex(99) }),

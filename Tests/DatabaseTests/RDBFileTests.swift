@@ -103,7 +103,7 @@ import Testing
         }
         #expect(
             error(Files.file("REDIS0018", []))?.text
-                == "it has RDB version 18, and versions 1 to 17 are read, and of Valkey 80 and 81")
+                == "it has RDB version 18; the supported versions are 1 to 17, and Valkey's 80 and 81")
     }
 
     /// Redis 2.4: hashes as zipmaps, expiry times in seconds, no auxiliary fields and no checksum.
@@ -187,7 +187,7 @@ import Testing
         #expect(error(cut) == .damaged(.invalidLength, offset: 15, key: [0x61, 0x1B, 0x62]))
         #expect(
             error(cut)?.text
-                == "it is damaged at byte 15 in key \"a\\x1bb\": a length is out of place or larger than what follows")
+                == "it is damaged at byte 15 in key \"a\\x1bb\": a length is invalid or exceeds the remaining data")
         #expect(error(Files.file("REDIS0011", [], sum: [1, 0, 0, 0, 0, 0, 0, 0])) == .wrongChecksum)
     }
 

@@ -145,7 +145,9 @@ struct StateLoaderTests {
             return
         }
         #expect(newer.reason == .unknownVersion(4))
-        #expect(newer.text == "state: its format has version 4, and versions up to 3 are known here (at byte 0, after 0 keys)")
+        #expect(
+            newer.text == "state: it has format version 4, but this release reads only versions up to 3 (at byte 0, after 0 keys)"
+        )
         guard case .failure(let foreign) = StateLoaderTests.load(Array("REDIS0010".utf8)) else {
             Issue.record("loaded")
             return

@@ -333,7 +333,7 @@ import Testing
         let node = first.parts[1].state.run.node
         #expect(refusal(first) { $0.parts.remove(at: 1) } == .partsMissing([node]))
         let foreign = refusal(first) { $0.parts[1] = second.parts[1] }
-        #expect(foreign.map { "\($0)" }?.contains("node \(node): its part is of snapshot \(second.manifest.id)") == true)
+        #expect(foreign.map { "\($0)" }?.contains("node \(node): its part belongs to snapshot \(second.manifest.id)") == true)
         #expect(refusal(first) { $0.parts.append($0.parts[1]) } == .notOneCut("node \(node) has two parts"))
         // Allowing missing parts doesn't relax the checks on the remaining ones.
         let other = refusal(first, allowsMissing: true) {
@@ -363,9 +363,9 @@ import Testing
         #expect(
             broken { $0.tail[0].payload[0] = 99 } == .notApplicable(node, "entry \(index) can't be read"))
         #expect(
-            broken { $0.tail = [] } == .notApplicable(node, "its entries do not reach from its database to entry \(index)"))
+            broken { $0.tail = [] } == .notApplicable(node, "its log has a gap between its applied state and entry \(index)"))
         #expect(
             broken { $0.tail[0].term = Term(900) }
-                == .notApplicable(node, "entry \(index) is not of the term that its log says"))
+                == .notApplicable(node, "entry \(index) has a different term than its log metadata"))
     }
 }

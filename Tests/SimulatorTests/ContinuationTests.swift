@@ -96,7 +96,7 @@ import Testing
         var other = manifest
         other.id = SnapshotID(manifest.id.rawValue + 1)
         let error = #expect(throws: StartingPointError.self) { try StartingPoint(other, parts, log: log, random: &random) }
-        #expect(error.map { "\($0)" }?.contains("node 1: its part is of snapshot") == true)
+        #expect(error.map { "\($0)" }?.contains("node 1: its part belongs to snapshot") == true)
     }
 
     @Test(.long) func kvsimResumesFromASnapshotDirectory() throws {

@@ -167,7 +167,7 @@ private struct Rig {
         #expect(reason { () throws(StorageError) in _ = try Rig.read(file, node: NodeID(4)) }.contains("belongs to node 3"))
         #expect(reason { () throws(StorageError) in _ = try Rig.read(file, kind: .snapshotPart) }.contains("is a state file"))
         #expect(
-            reason { () throws(StorageError) in _ = try Rig.read(Rig.bytes(9000)) }.contains("does not begin as a state file"))
+            reason { () throws(StorageError) in _ = try Rig.read(Rig.bytes(9000)) }.contains("has no state file header"))
         var newer = file
         newer[8] = 2
         #expect(reason { () throws(StorageError) in _ = try Rig.read(newer) }.contains("format version 2"))

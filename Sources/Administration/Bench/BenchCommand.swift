@@ -53,6 +53,10 @@ struct BenchCommand {
         let status = try ClusterStatus.chosen(values)
         let running = status.nodes.filter { $0.state == .running }.map { $0.client }
         if running.isEmpty {
+            let reasons: String = status.nodes.map { $0.reason }.joined(separator: "\n")
+            if let advice = NodeStatus.accessAdvice(reasons) {
+                throw Failure("can't access the cluster in '\(ClusterFile.place(values))'. \(advice)")
+            }
             throw Failure("no node of the cluster in '\(ClusterFile.place(values))' responds; see 'kvctl cluster status'")
         }
         if values[Tool.allNodes] { return running }

@@ -142,9 +142,12 @@ struct ClusterUp {
         var lines = [
             ("redis-cli -p \(leader.client.port)", "connect any Redis client to any node"),
             ("\(tool) set greeting hello", "send a command without redis-cli"),
-            ("\(tool) cluster kill \(leader.id)", "crash the leader to see a failover"),
-            ("\(tool) cluster status", "show the new leader"),
         ]
+        // A smaller cluster has no quorum without its leader.
+        if status.nodes.count >= 3 {
+            lines.append(("\(tool) cluster kill \(leader.id)", "crash the leader to see a failover"))
+            lines.append(("\(tool) cluster status", "show the new leader"))
+        }
         if let page = cluster.nodes.first.flatMap(cluster.http) {
             lines.append(("http://\(page)/", "open the live dashboard"))
         }

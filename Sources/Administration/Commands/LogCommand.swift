@@ -19,6 +19,11 @@ enum LogCommand {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.brief] && values[Tool.commandsOnly] { throw .usage("give either --brief or --commands, not both") }
         let directory = try LogDirectory(values[Tool.directory])
+        if !fileExists("\(directory.path)/\(NodeIdentity.fileName.text)") {
+            throw Failure(
+                "can't read the log in '\(directory.path)': it has no identity file; pass one node's own directory, such as data/node-1"
+            )
+        }
         let isJSON = values[Tool.json]
         let isTable = !isJSON && !values[Tool.commandsOnly]
         var listing = LogListing(values)

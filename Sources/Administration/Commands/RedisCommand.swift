@@ -52,7 +52,8 @@ enum RedisCommand {
             if !hint.isEmpty { Console.error("kvctl has no such command either\(hint)\n") }
         }
         // These commands stream replies until the operator interrupts kvctl.
-        if ["subscribe", "psubscribe", "ssubscribe", "monitor"].contains(words[0].lowercased()) && !first.isError {
+        if ["subscribe", "psubscribe", "ssubscribe", "kv.subscribe", "monitor"].contains(words[0].lowercased()) && !first.isError
+        {
             while true { show(try connection.reply(), style) }
         }
         return first.isError ? 1 : 0
@@ -172,6 +173,10 @@ enum Servers {
                 reasons.append("node \(node.id): \(error.message)")
             }
         }
-        throw Failure("no node of the cluster in \(path) responds\n  " + reasons.joined(separator: "\n  "))
+        let list: String = reasons.joined(separator: "\n  ")
+        if let advice = NodeStatus.accessAdvice(list) {
+            throw Failure("can't access the cluster in \(path). \(advice)\n  \(list)")
+        }
+        throw Failure("no node of the cluster in \(path) responds\n  \(list)")
     }
 }

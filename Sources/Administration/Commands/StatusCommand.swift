@@ -9,7 +9,13 @@ enum StatusCommand {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let status = try ClusterStatus.chosen(values)
         Console.output(values[Tool.json] ? StatusText.json(status) : StatusText.table(status))
-        return status.nodes.contains { $0.state == .running } ? 0 : 1
+        let isRunning: Bool = status.nodes.contains { $0.state == .running }
+        let knowsLeader: Bool = status.nodes.contains { ($0.number("leader") ?? 0) > 0 }
+        if isRunning && !knowsLeader && !values[Tool.json] {
+            let warning: String = "warning: no node knows a leader; reads and writes need a quorum of running, connected nodes"
+            Console.output(Colour.yellow.paint(warning) + "\n")
+        }
+        return isRunning ? 0 : 1
     }
 }
 

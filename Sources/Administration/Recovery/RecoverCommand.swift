@@ -29,7 +29,8 @@ enum RecoverCommand {
 
                 kvctl --data ./new recover --to-index 4710 node-1 node-2 node-3
             """,
-        declares: [toIndex, toTime, allowMinority, Tool.nodes, Tool.clientPort, Tool.peerPort, directories], action: .recover)
+        declares: [toIndex, toTime, allowMinority, Tool.restoredNodes, Tool.clientPort, Tool.peerPort, directories],
+        action: .recover)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let point = try point(values)
@@ -58,7 +59,7 @@ enum RecoverCommand {
         let clusterID = try ClusterUp.generateClusterID()
         let cluster = try ClusterFile(
             .init(
-                nodes: values[ifGiven: Tool.nodes] ?? recovery.voters.count, clientPort: values[ifGiven: Tool.clientPort],
+                nodes: values[ifGiven: Tool.restoredNodes] ?? recovery.voters.count, clientPort: values[ifGiven: Tool.clientPort],
                 peerPort: values[ifGiven: Tool.peerPort]), clusterID: clusterID)
         let bytes = try target.write(
             recovery.machine, as: cluster, clusterID: clusterID, stateBytes: recovery.machine.usedMemory, isQuiet: isJSON)

@@ -18,7 +18,7 @@ enum SnapshotRestore {
         let clusterID = try ClusterUp.generateClusterID()
         let cluster = try ClusterFile(
             .init(
-                nodes: values[ifGiven: Tool.nodes] ?? members, clientPort: values[ifGiven: Tool.clientPort],
+                nodes: values[ifGiven: Tool.restoredNodes] ?? members, clientPort: values[ifGiven: Tool.clientPort],
                 peerPort: values[ifGiven: Tool.peerPort]), clusterID: clusterID)
         let restoration = try restore(snapshot, values)
         let written = try target.write(
@@ -76,7 +76,7 @@ enum SnapshotRestore {
 
         private var reach: String {
             switch restoration.reach {
-            case .everything: "It contains every write acknowledged before the snapshot's cut."
+            case .everything: "It contains every write that a node acknowledged before recording its part."
             case .majority:
                 "It contains every write acknowledged before the snapshot started. Writes that the missing nodes acknowledged during the snapshot may be lost."
             case .minority:

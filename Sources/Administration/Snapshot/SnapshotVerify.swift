@@ -16,9 +16,11 @@ enum SnapshotVerify {
             return result.holds ? 0 : 1
         }
         for check in result.checks {
-            Console.output("\(check.problems.isEmpty ? "ok    " : "FAILED") \(check.name) (\(check.count) \(check.items))\n")
+            Console.output("\(check.problems.isEmpty ? "ok    " : "FAILED") \(check.label) (\(check.count) \(check.items))\n")
             for problem in check.problems { Console.output("       \(problem)\n") }
         }
+        let verdict: String = result.holds ? "passed verification" : "failed verification"
+        Console.output("snapshot \(snapshot.manifest.id) \(verdict)\n")
         return result.holds ? 0 : 1
     }
 

@@ -34,11 +34,13 @@ package enum RaftInvariants {
 
     private static func logViolation(_ raft: Raft) -> String? {
         let log = raft.log
-        if raft.appliedIndex > raft.handedIndex { return "applied \(raft.appliedIndex) was not handed out" }
-        if raft.handedIndex > raft.commitIndex { return "handed out \(raft.handedIndex), not committed" }
+        if raft.appliedIndex > raft.handedIndex { return "applied \(raft.appliedIndex) was never emitted for applying" }
+        if raft.handedIndex > raft.commitIndex {
+            return "entry \(raft.handedIndex) was emitted for applying but is not committed"
+        }
         if raft.commitIndex > log.lastIndex { return "commit index \(raft.commitIndex) lies beyond the log" }
         if log.lastTerm > raft.term { return "an entry of term \(log.lastTerm) in term \(raft.term)" }
-        if log.term(at: log.lastIndex) != log.lastTerm { return "the last term is not the last entry's" }
+        if log.term(at: log.lastIndex) != log.lastTerm { return "the log's last term differs from the term of its last entry" }
         var previous = TermRun(first: log.baseIndex, term: log.baseTerm)
         for run in log.runs {
             if run.first <= previous.first || run.term < previous.term { return "term runs do not ascend" }
@@ -105,7 +107,7 @@ package enum RaftInvariants {
             if peer.matchIndex > raft.lastIndex { return "\(name): matches beyond the log" }
             if peer.nextIndex > raft.lastIndex.next { return "\(name): next lies beyond the log's end" }
             if peer.inFlight.count > raft.options.inFlightMax { return "\(name): window exceeded" }
-            if peer.state != .replicate, !peer.inFlight.isEmpty { return "\(name): a window while not replicating" }
+            if peer.state != .replicate, !peer.inFlight.isEmpty { return "\(name): appends are in flight while not replicating" }
             for flight in peer.inFlight where flight.lastIndex >= peer.nextIndex || flight.lastIndex <= peer.matchIndex {
                 return "\(name): an append in flight was never sent or is already acknowledged"
             }
@@ -193,7 +195,7 @@ package enum RaftInvariants {
             return "the committed entry \(old.commitIndex) changed"
         }
         if old.lastTerm == raft.term, raft.lastIndex < old.lastIndex {
-            return "entries of the present term's leader were removed"
+            return "entries of the current term's leader were removed"
         }
         if raft.appliedIndex < old.appliedIndex { return "the applied index went back" }
         if raft.durableSequence < old.durableSequence { return "a durable write is not durable any more" }

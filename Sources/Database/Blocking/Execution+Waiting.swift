@@ -77,8 +77,9 @@ extension Execution {
     }
 
     private func beginWaiting(_ wish: Wish) {
-        check(!isRead && waiters.waiter(of: item.client) == nil, "a client waits with one command, which is in the log")
-        check(command.flags.contains(.blocking), "only a command that is known to wait does")
+        check(
+            !isRead && waiters.waiter(of: item.client) == nil, "a client blocks on at most one command, and only on a logged one")
+        check(command.flags.contains(.blocking), "only a command with the blocking flag blocks")
         let words = arguments
         let record = systemKeys.emptyBuffer(for: .waiter)
         WaiterRecord(
@@ -121,7 +122,7 @@ extension Execution {
         let words = Arguments()
         guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: words), head.keys.upperBound <= words.count
         else {
-            unreachable("the record of a waiting command can be read")
+            unreachable("a blocked command's system key can be decoded")
         }
         let group = head.needsKey ? Execution.group(in: words, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, deadline: deadline, byteCount: record.count)
@@ -171,13 +172,13 @@ extension Execution {
             return true
         }
         guard let record = record(.waiter, sequenceKey(waiter.sequence)) else {
-            unreachable("who waits has a record")
+            unreachable("a blocked client has a system key")
         }
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .waiter)
         copy.append(record)
         var reader = ByteReader(copy.view)
         guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: waitingArguments) else {
-            unreachable("the record of a waiting command can be read")
+            unreachable("a blocked command's system key can be decoded")
         }
         item = StateMachine.Item(
             kind: .command, owner: waiter.client.owner, incarnation: waiter.client.incarnation, number: waiter.item,
@@ -239,7 +240,7 @@ extension Execution {
     /// Called after a blocked command's system key has expired: the command timed out.
     func waiterExpired(_ key: ByteView) {
         guard let waiter = waiters[key.integer(at: 0, as: UInt64.self).bigEndian] else {
-            unreachable("who waited was known")
+            unreachable("a client to unblock is registered as blocked")
         }
         waiters.remove(waiter)
         answer(waiter) { $0.nullArray() }

@@ -28,7 +28,7 @@ extension Execution {
     /// Copies an existing key, with its value and expiry time, to another name or database. Replaces any value there.
     package func copy(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
         guard let entry = keyspace.find(key) else {
-            unreachable("only a key that is there is copied")
+            unreachable("the key to copy exists")
         }
         let deadline: DeadlineChange = entry.deadline.map { .at($0) } ?? .none
         if let integer = entry.integer {

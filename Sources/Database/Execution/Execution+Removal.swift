@@ -9,19 +9,19 @@ extension Execution {
         deliveries.byNobody { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
         let removed = keyspace.remove(key)
-        check(removed, "only a key that is there expires")
+        check(removed, "an expiring key exists")
     }
 
     /// Removes the expired fields of a hash, and the key if no field is left.
     func expireFields(_ key: ByteView, in keyspace: Keyspace, limit: Int) {
         guard let entry = keyspace.find(key), entry.hasFieldDeadlines else {
-            unreachable("only a hash with deadlines has fields that expire")
+            unreachable("only a hash with field TTLs has expiring fields")
         }
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         keyspace.announce(entry, hash)
         hash.show(at: now.milliseconds)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
-        check(removed > 0, "only fields whose deadline has come expire")
+        check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
         changes += 1

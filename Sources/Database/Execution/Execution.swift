@@ -263,7 +263,7 @@ import RESP
 
     @inline(never)
     private func removeDue(_ key: ByteView, in keyspace: Keyspace) {
-        check(!isRead, "a read removes nothing")
+        check(!isRead, "a read-only command removes no keys")
         expire(key, in: keyspace)
     }
 
@@ -289,7 +289,7 @@ import RESP
             if let deadline = entry.deadline, deadline <= now.milliseconds { return }
             if !isAlive(entry) { due += 1 }
         }
-        check(due <= keyspace.count, "only keys that are stored are due")
+        check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")
         return keyspace.count - due
     }
 
@@ -403,7 +403,7 @@ import RESP
     /// Counts a change and returns the version and usage to store with it.
     @inline(__always)
     func stamp() -> ChangeStamp {
-        check(!isRead, "a read changes nothing")
+        check(!isRead, "a read-only command changes no keys")
         changes += 1
         return ChangeStamp(version: changes, usage: usageStamp)
     }
@@ -453,7 +453,7 @@ import RESP
         guard let entry = value.entry else {
             unreachable("a changed collection is in the keyspace")
         }
-        check(entry.key.equals(key), "the changed collection is the key's")
+        check(entry.key.equals(key), "the changed collection belongs to the key")
         if value.count == 0 && !value.staysEmpty {
             _ = stamp()
             keyspace.remove(key)

@@ -20,7 +20,7 @@ extension StateMachine {
     ///
     /// - Parameter budgetBytes: the size of each encoding step.
     package func readBack(budgetBytes: Int = 1 << 20) throws(ReadBackError) -> ReadBack {
-        guard let record = openView() else { throw ReadBackError(text: "too many records are open") }
+        guard let record = openView() else { throw ReadBackError(text: "too many point-in-time views are open") }
         let bytes = ByteBuffer()
         while !record.encode(into: bytes, budgetBytes: budgetBytes) {}
         let written = FormSurvey(self)
@@ -30,11 +30,13 @@ extension StateMachine {
             try loader.load(bytes.view)
             machine = try loader.finish()
         } catch {
-            throw ReadBackError(text: "what was written can't be read: \(error)")
+            throw ReadBackError(text: "the encoded state can't be loaded: \(error)")
         }
-        if machine.digest() != digest() { throw ReadBackError(text: "another state was read than was written") }
+        if machine.digest() != digest() { throw ReadBackError(text: "the loaded state differs from the encoded one") }
         let read = FormSurvey(machine)
-        if read.layout != written.layout { throw ReadBackError(text: "a value has another form than was written") }
+        if read.layout != written.layout {
+            throw ReadBackError(text: "a loaded value has a different encoding than the original")
+        }
         return ReadBack(machine: machine, forms: read.forms)
     }
 }

@@ -20,7 +20,7 @@ extension Execution {
     /// - Returns: the number of subscriptions reached in the whole cluster.
     @discardableResult
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
-        check(!isRead, "a read publishes nothing")
+        check(!isRead, "a read-only command publishes no messages")
         let receivers = subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // Every write can cause an event, so events enter the history only if there is a subscriber, or one may resume.
         if !historyLimits.isOff
@@ -80,7 +80,7 @@ extension Execution {
         namedSubscribers.unindex(kind, name, client, self)
         if !subscriptions.remove(kind, name, client) { return false }
         let removed = removeRecord(.subscription, systemKeys.subscription(kind, name, client))
-        check(removed, "a subscription has its record")
+        check(removed, "a subscription has a system key")
         return true
     }
 

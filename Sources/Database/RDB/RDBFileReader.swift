@@ -21,14 +21,14 @@ package enum RDBFileError: Error, Equatable, Sendable {
         case .unsupportedVersion(let version):
             let (redis, valkey) = (RDBFormat.versions, RDBFormat.valkeyVersions)
             return
-                "it has RDB version \(version), and versions \(redis.lowerBound) to \(redis.upperBound) are read, and of Valkey "
+                "it has RDB version \(version); the supported versions are \(redis.lowerBound) to \(redis.upperBound), and Valkey's "
                 + "\(valkey.lowerBound) and \(valkey.upperBound)"
         case .damaged(let error, let offset, let key):
             let place = key.map { " in key \(RDBFileError.quoted($0))" } ?? ""
             return "it is damaged at byte \(offset)\(place): \(error.text)"
         case .unknownRecord(RDBType.modulePreRelease.byte, let offset):
             return
-                "it has a value of a module at byte \(offset), in a form of release candidates of Redis 4.0 that only the module can read"
+                "it has a module value at byte \(offset) in the Redis 4.0 release candidate format, which only the module can read"
         case .unknownRecord(let byte, let offset): return "it has a record of unknown kind \(byte) at byte \(offset)"
         case .wrongChecksum: return "it is damaged: its checksum is wrong"
         }

@@ -69,18 +69,18 @@ package enum RDBError: Error, Equatable, Sendable {
     package var text: String {
         switch self {
         case .truncated: "it ends in the middle of a value"
-        case .invalidLength: "a length is out of place or larger than what follows"
+        case .invalidLength: "a length is invalid or exceeds the remaining data"
         case .invalidString: "a string is damaged"
         case .invalidPacking: "a packed collection is damaged"
-        case .duplicate: "a member comes twice"
+        case .duplicate: "a member is duplicated"
         case .invalidScore: "a score is not a number"
         case .empty: "a collection has no elements"
-        case .trailingBytes: "there are bytes behind the value"
-        case .unsupportedType(let type): "values of type \(type) are not known here"
-        case .tooLarge: "a string is longer than 512 MiB, or compressed strings unfold to more"
-        case .invalidStream: "the parts of a stream contradict one another"
-        case .invalidDeadline: "the deadline of a field is out of range"
-        case .invalidTemplate: "a hash has no names for its fields, or other ones"
+        case .trailingBytes: "there are extra bytes after the value"
+        case .unsupportedType(let type): "value type \(type) is not supported"
+        case .tooLarge: "a string is longer than 512 MiB, or compressed strings expand beyond that limit"
+        case .invalidStream: "a stream is inconsistent"
+        case .invalidDeadline: "a hash field's expiry time is out of range"
+        case .invalidTemplate: "a hash's field template is missing or does not match its values"
         }
     }
 }

@@ -41,7 +41,7 @@ package struct ScriptCache {
         if wasLoaded { loadedByteCount -= bytes } else { evaluatedCount -= 1 }
         check(
             loadedByteCount >= 0 && byteCount >= loadedByteCount && evaluatedCount >= 0 && count >= evaluatedCount,
-            "only what was kept is forgotten")
+            "only a cached script is removed")
     }
 
     /// Accounts for an added library with a source of this size.
@@ -54,12 +54,12 @@ package struct ScriptCache {
     package mutating func libraryWent(bytes: Int) {
         libraryCount -= 1
         libraryByteCount -= bytes
-        check(libraryCount >= 0 && libraryByteCount >= 0, "only a library that was kept is forgotten")
+        check(libraryCount >= 0 && libraryByteCount >= 0, "only a loaded library is removed")
     }
 
     /// Clears the eviction order, after all scripts were removed.
     mutating func dropAll() {
-        check(count == 0 && byteCount == 0, "all scripts are forgotten")
+        check(count == 0 && byteCount == 0, "the script cache is empty after a flush")
         evaluated = RingBuffer()
     }
 
@@ -114,7 +114,7 @@ extension Execution {
     }
 
     private func forgetScript(_ hash: [UInt8]) {
-        guard let known = scriptRecord(hash) else { unreachable("what is forgotten was kept") }
+        guard let known = scriptRecord(hash) else { unreachable("a script to remove is in the cache") }
         scripts.removed(bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
         scriptRunner?.forget(hash)

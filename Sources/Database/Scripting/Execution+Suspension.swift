@@ -52,7 +52,7 @@ extension Execution {
     ///
     /// - Parameter willReply: called before the script replies, if it finishes.
     func goOn(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { unreachable("what goes on was suspended") }
+        guard isSuspended, let scriptRunner else { unreachable("only a suspended script is resumed") }
         suspension.resume()
         scriptMeter.willWork?()
         if scriptRunner.isRunning { scriptRunner.goOn(self, willReply) } else { willReply() }
@@ -61,7 +61,7 @@ extension Execution {
 
     /// Aborts the suspended script with an error and runs the continuations.
     func endSuspended(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { unreachable("what is ended was suspended") }
+        guard isSuspended, let scriptRunner else { unreachable("only a suspended script is aborted") }
         suspension.resume()
         scriptRunner.endForUser(self, willReply)
         carryOutRest()

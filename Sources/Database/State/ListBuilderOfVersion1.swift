@@ -89,7 +89,7 @@ final class ListBuilderOfVersion1: ListBuilder {
                     fitting.append(depth)
                 }
             }
-            guard let first = fitting.first else { throw .bad("a list goes on with neither a chunk nor a node") }
+            guard let first = fitting.first else { throw .bad("expected a list chunk or a list node") }
             if fitting.count == 1 { return first }
             if let missing { throw .starved(missing) }
             if ahead == ListBuilderOfVersion1.aheadMax { return first }
@@ -108,7 +108,7 @@ final class ListBuilderOfVersion1: ListBuilder {
         while open.count < height {
             let children = Int(try reader.byte())
             if children == 0 || children > CountedNode.childrenMax {
-                throw .bad("a node of a list has no such number of children")
+                throw .bad("a list node has an invalid number of children")
             }
             open.append(children)
         }
@@ -133,16 +133,16 @@ final class ListBuilderOfVersion1: ListBuilder {
                 if case .starved = error { missing = error }
             }
         }
-        throw missing ?? .bad("a list goes on with neither a chunk nor a node")
+        throw missing ?? .bad("expected a list chunk or a list node")
     }
 
     /// Skips a chunk and verifies its declared size. Returns true if it is certainly a chunk, possibly before reading all of it.
     private func skipChunk(_ reader: inout StateReader) throws(StateHalt) -> Bool {
         let count = try reader.shortestNumber()
         let bytes = try reader.shortestNumber()
-        if count == 0 || bytes > UInt64(Int32.max) || count > bytes / 2 { throw .bad("a chunk has other bytes than it says") }
+        if count == 0 || bytes > UInt64(Int32.max) || count > bytes / 2 { throw .bad("a chunk's size does not match its header") }
         if count > 1 && bytes > UInt64(ListBuilderOfVersion1.chunkBytesMax) {
-            throw .bad("a chunk has more bytes than any limit allows")
+            throw .bad("a chunk exceeds the maximum size")
         }
         var left = Int(bytes)
         for _ in 0..<count {
@@ -153,19 +153,19 @@ final class ListBuilderOfVersion1: ListBuilder {
                 left -= body + PackedEntry.backBytes(body)
                 // The size exceeds any child count, so this can't be a node.
                 if count == 1 && left == 0 && bytes > UInt64(CountedNode.childrenMax) { return true }
-                if left < 0 { throw .bad("a chunk has other bytes than it says") }
+                if left < 0 { throw .bad("a chunk's size does not match its header") }
             }
             let element = try reader.element()
             if length & 1 == 1 {
                 if length == 1 && StateFormat.zigzag(element.integer) < 1 << 62 {
-                    throw .bad("an integer is longer than it need be")
+                    throw .bad("an integer is not in its shortest encoding")
                 }
                 left -= PackedEntry.totalBytes(element)
             } else if PackedElement.canonicalInteger(element.bytes) != nil {
-                throw .bad("an integer stands as bytes where it is an integer")
+                throw .bad("an integer is encoded as a string")
             }
         }
-        if left != 0 { throw .bad("a chunk has other bytes than it says") }
+        if left != 0 { throw .bad("a chunk's size does not match its header") }
         return count >= ListBuilderOfVersion1.certainCount
     }
 }

@@ -120,14 +120,14 @@ package struct StateFormatError: Error, Equatable, Sendable {
 
         fileprivate var text: String {
             switch self {
-            case .foreign: "it does not begin as a recorded state does"
+            case .foreign: "it has no state header"
             case .unknownVersion(let version):
-                "its format has version \(version), and versions up to \(StateFormat.version) are known here"
+                "it has format version \(version), but this release reads only versions up to \(StateFormat.version)"
             case .damaged: "a block is damaged"
-            case .truncated: "it ends too early"
+            case .truncated: "it is truncated"
             case .invalid(let what): "\(what)"
-            case .digestDiffers: "what was loaded has another digest than what was recorded"
-            case .trailing: "there are bytes behind its end"
+            case .digestDiffers: "the digest of the loaded data differs from the stored digest"
+            case .trailing: "there are extra bytes after its end"
             }
         }
     }

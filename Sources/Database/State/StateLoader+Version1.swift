@@ -18,7 +18,7 @@ extension StateLoader {
                 code = try reader.byte()
             }
             guard database < left.count, left[database] > 0, code >= StateFormat.entryItem else {
-                throw .bad("no entry begins here")
+                throw .bad("expected the start of an entry")
             }
             left[database] -= 1
             if try skipEntry(code, &reader, machine, isLast: step == ahead) { return }
@@ -32,12 +32,12 @@ extension StateLoader {
         let form = code >> 4 & 7
         guard let type = ValueType(rawValue: code & 7), form <= StateForm.last(of: type),
             try reader.shortestNumber() < machine.execution.changes
-        else { throw .bad("no entry begins here") }
+        else { throw .bad("expected the start of an entry") }
         if code & StateFormat.deadlineBit != 0, machine.time.milliseconds &+ (try reader.signed()) < 0 {
-            throw .bad("a deadline is a time since 1970")
+            throw .bad("an expiry time is out of range")
         }
         let keyBytes = try reader.shortestNumber()
-        if keyBytes > UInt64(UInt32.max) { throw .bad("no key is so long") }
+        if keyBytes > UInt64(UInt32.max) { throw .bad("a key is too long") }
         if isLast { return true }
         _ = try reader.bytes(Int(keyBytes))
         if type == .string {
@@ -52,8 +52,8 @@ extension StateLoader {
 
     /// Throws unless the state ends here. Also verifies the state's digest if the list's digest is known.
     private func checkLast(_ reader: inout StateReader, _ digest: Digest?) throws(StateHalt) {
-        if try reader.byte() != StateFormat.endItem { throw .bad("the end follows the last key") }
-        if try reader.shortestNumber() != UInt64(keysTotal) { throw .bad("the end has the number of keys") }
+        if try reader.byte() != StateFormat.endItem { throw .bad("the trailer is missing after the last key") }
+        if try reader.shortestNumber() != UInt64(keysTotal) { throw .bad("the trailer has the wrong key count") }
         let end = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
         guard let digest, let machine, let open else { return }
         var entry = open.key.withView { self.digest($0, open.head) }
@@ -65,6 +65,6 @@ extension StateLoader {
             sum.append(UInt64(count))
             whole.append(sum)
         }
-        if whole != end { throw .bad("the end has the state's digest") }
+        if whole != end { throw .bad("the trailer has the wrong digest") }
     }
 }

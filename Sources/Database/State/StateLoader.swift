@@ -82,7 +82,7 @@ package final class StateLoader {
             self.machine = nil
             if keeps {
                 if !machine.execution.provesSystemRecords() {
-                    throw error(.invalid("a system record is not whole, or fits no other"))
+                    throw error(.invalid("a system key is incomplete or inconsistent with the others"))
                 }
                 machine.indexSystemRecords()
             }
@@ -152,7 +152,7 @@ package final class StateLoader {
         var reader = StateReader(view)
         do throws(StateHalt) {
             while !reader.isAtEnd {
-                if case .ended = progress { throw .bad("there are items behind the end") }
+                if case .ended = progress { throw .bad("there are items after the trailer") }
                 try item(&reader)
                 reader.commit()
             }
@@ -182,21 +182,21 @@ package final class StateLoader {
         case StateFormat.selectItem:
             let number = try reader.count()
             guard let machine, number < keys.count else {
-                throw .bad("there is no database of this number")
+                throw .bad("a database number is out of range")
             }
             database = number
             keyspace = machine.execution.keyspaces[number]
         case StateFormat.pieceItem:
             guard let node = UInt32(exactly: try reader.number()), let machine,
                 machine.pieces.restore(of: NodeID(node), try reader.bytes())
-            else { throw .bad("a piece belongs to no command, or is too long") }
+            else { throw .bad("a fragment belongs to no command, or is too long") }
         case StateFormat.endItem: try end(&reader)
-        default: throw .bad("an item is of no kind that is known")
+        default: throw .bad("an item has an unknown kind")
         }
     }
 
     private func head(_ reader: inout StateReader) throws(StateHalt) {
-        if machine != nil { throw .bad("the state has one head") }
+        if machine != nil { throw .bad("the header is duplicated") }
         let made = StateMachine(seed: try reader.integer(UInt64.self), table: table, version: .first)
         made.time = WallTime(microseconds: try reader.integer(Int64.self))
         made.appliedIndex = LogIndex(try reader.integer(UInt64.self))
@@ -205,13 +205,13 @@ package final class StateLoader {
         made.execution.removesExpiredKeys = try reader.byte() != 0
         let numbers = [made.appliedIndex.rawValue, made.appliedTerm.rawValue, made.execution.changes]
         if made.time.microseconds < 0 || max(UInt64(made.time.microseconds), numbers.max() ?? 0) >= StateLoader.countEnd {
-            throw .bad("no state has a time, an index, a term or a count of changes like this")
+            throw .bad("the header's time, index, term or change count is out of range")
         }
         try made.restoreParameters(&reader)
         try made.sessions.restore(&reader)
         try made.pieces.restore(&reader)
         let keyspaces = try reader.count()
-        if keyspaces != Execution.databases + (version < 3 ? 0 : 1) { throw .bad("the state has another number of databases") }
+        if keyspaces != Execution.databases + (version < 3 ? 0 : 1) { throw .bad("the header has the wrong number of databases") }
         keys = []
         keysTotal = 0
         for _ in 0..<keyspaces {
@@ -230,12 +230,12 @@ package final class StateLoader {
     private func end(_ reader: inout StateReader) throws(StateHalt) {
         let total = try reader.number()
         let digest = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))
-        guard let machine else { throw .bad("the state has a head") }
-        if total != UInt64(keysTotal) { throw .bad("the state has another number of keys") }
-        if !machine.pieces.completeRestore() { throw .bad("a command lacks pieces") }
+        guard let machine else { throw .bad("the header is missing") }
+        if total != UInt64(keysTotal) { throw .bad("the total key count does not match the keys that were loaded") }
+        if !machine.pieces.completeRestore() { throw .bad("a command is missing fragments") }
         var whole = machine.headDigest
         for (number, count) in counts.enumerated() {
-            if count != keys[number] { throw .bad("a database has another number of keys") }
+            if count != keys[number] { throw .bad("a database's key count does not match the keys that were loaded") }
             if number == Execution.databases && count == 0 { continue }
             var sum = digests[number]
             sum.append(UInt64(count))
@@ -259,14 +259,14 @@ package final class StateLoader {
 
     @inline(__always)
     private func entry(_ code: UInt8, _ reader: inout StateReader) throws(StateHalt) {
-        guard let machine, let keyspace else { throw .bad("the state begins with its head") }
-        guard let type = ValueType(rawValue: code & 7) else { throw .bad("a value's type is not known") }
+        guard let machine, let keyspace else { throw .bad("data precedes the header") }
+        guard let type = ValueType(rawValue: code & 7) else { throw .bad("a value has an unknown type") }
         let changes = try reader.number()
-        if changes >= machine.execution.changes { throw .bad("a key was changed before anything was") }
+        if changes >= machine.execution.changes { throw .bad("a key's change number is out of range") }
         var head = Head(type: type, form: code >> 4 & 7, version: machine.execution.changes - changes)
         if code & StateFormat.deadlineBit != 0 {
             let deadline = machine.time.milliseconds &+ (try reader.signed())
-            if deadline < 0 { throw .bad("a deadline is a time since 1970") }
+            if deadline < 0 { throw .bad("an expiry time is out of range") }
             head.deadline = deadline
         }
         let key = try reader.bytes()
@@ -305,7 +305,7 @@ package final class StateLoader {
             reader = ahead
             entry.bytesStart.copyMemory(from: bytes.start, byteCount: bytes.count)
             digest.append(Digest(bytes, seed: machine.seed))
-        default: throw .bad("a value's form is not known")
+        default: throw .bad("a value has an unknown encoding")
         }
         try insert(entry, digest, keyspace)
     }
@@ -335,7 +335,7 @@ package final class StateLoader {
         let location = keyspace.locate(hash)
         if location.subtable.find(entry.key, tag: location.tag) >= 0 || counts[database] == keys[database] {
             LazyFreeQueue.free(entry)
-            throw .bad("a key comes twice, or a database has more keys than it says")
+            throw .bad("a key is duplicated, or a database has more keys than declared")
         }
         keyspace.insert(entry, hash: hash)
         count(digest)
@@ -350,7 +350,7 @@ package final class StateLoader {
 
     /// Counts a key in verify-only mode. Duplicate keys are left to the digest check.
     private func skip(_ digest: Digest) throws(StateHalt) {
-        if counts[database] == keys[database] { throw .bad("a database has more keys than it says") }
+        if counts[database] == keys[database] { throw .bad("a database has more keys than declared") }
         count(digest)
     }
 
@@ -369,13 +369,13 @@ package final class StateLoader {
                 return
             }
             digest.append(Digest(try reader.bytes(bytes), seed: seed))
-        default: throw .bad("a value's form is not known")
+        default: throw .bad("a value has an unknown encoding")
         }
         try skip(digest)
     }
 
     private func add(_ key: [UInt8], _ head: Head, _ builder: ValueBuilder) throws(StateHalt) {
-        guard let keyspace else { throw .bad("the state begins with its head") }
+        guard let keyspace else { throw .bad("data precedes the header") }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
         if !keeps { return try skip(digest) }

@@ -49,7 +49,7 @@ struct StateReader {
         let offset = reader.offset
         let value = try number()
         let bytes = reader.offset - offset
-        if bytes > 1 && value >> UInt64(7 * (bytes - 1)) == 0 { throw .bad("a number is longer than it need be") }
+        if bytes > 1 && value >> UInt64(7 * (bytes - 1)) == 0 { throw .bad("a number is not in its shortest encoding") }
         return value
     }
 
@@ -59,7 +59,7 @@ struct StateReader {
     @inline(__always)
     mutating func count(max: Int = Int(UInt32.max)) throws(StateHalt) -> Int {
         let value = try number()
-        if value > UInt64(max) { throw .bad("a count is larger than anything can have") }
+        if value > UInt64(max) { throw .bad("a count is out of range") }
         return Int(value)
     }
 
@@ -84,7 +84,7 @@ struct StateReader {
             if head == 1 { return PackedElement(integer: try integer(Int64.self)) }
             return PackedElement(integer: StateFormat.unzigzag((head >> 1) - 1))
         }
-        if head >> 1 > UInt64(UInt32.max) { throw .bad("a count is larger than anything can have") }
+        if head >> 1 > UInt64(UInt32.max) { throw .bad("a count is out of range") }
         return PackedElement(raw: try bytes(Int(head >> 1)))
     }
 }

@@ -28,14 +28,14 @@ final class SortedSetBuilder: ValueBuilder {
             } else {
                 packed = try PackedBuilder(&reader)
                 left = (packed?.left ?? 0) / 2
-                if packed?.left != left * 2 { throw .bad("every member of a sorted set has a score") }
+                if packed?.left != left * 2 { throw .bad("a sorted set has different numbers of members and scores") }
             }
-            if left == 0 { throw .bad("a sorted set has members") }
+            if left == 0 { throw .bad("a sorted set is empty") }
             return false
         }
         let member = try reader.element()
         let score = Double(bitPattern: try reader.integer(UInt64.self))
-        if score.isNaN || score == 0 && score.sign == .minus { throw .bad("a score is a number, and zero has no sign") }
+        if score.isNaN || score == 0 && score.sign == .minus { throw .bad("a score is NaN or negative zero") }
         if let packed { try append(member, score, to: packed) } else { try insert(member, score) }
         var pair = member.withBytes { Digest($0, seed: seed) }
         pair.append(score.bitPattern)
@@ -45,10 +45,10 @@ final class SortedSetBuilder: ValueBuilder {
     }
 
     private func append(_ member: PackedElement, _ score: Double, to builder: PackedBuilder) throws(StateHalt) {
-        if builder.list.find(member, from: builder.list.first, skipping: 1) != nil { throw .bad("a member comes twice") }
+        if builder.list.find(member, from: builder.list.first, skipping: 1) != nil { throw .bad("a member is duplicated") }
         if let last {
             let order = last.member.withView { before in member.withBytes { before.compare($0) } }
-            if last.score > score || last.score == score && order >= 0 { throw .bad("members ascend by score, then by bytes") }
+            if last.score > score || last.score == score && order >= 0 { throw .bad("a sorted set's members are out of order") }
         }
         last = (score, member.array)
         try packed?.append(member)
@@ -61,9 +61,9 @@ final class SortedSetBuilder: ValueBuilder {
     }
 
     private func insert(_ member: PackedElement, _ score: Double) throws(StateHalt) {
-        if member.isInteger { throw .bad("members of a table are bytes") }
+        if member.isInteger { throw .bad("a member of a hash table is encoded as an integer") }
         if !keeps { return }
-        if table?.score(of: member.bytes) != nil { throw .bad("a member comes twice") }
+        if table?.score(of: member.bytes) != nil { throw .bad("a member is duplicated") }
         table?.insert(member.bytes, score: score)
         bytes += SortedSetValue.entryBytes(member.bytes.count)
     }
@@ -112,7 +112,7 @@ final class HashBuilder: ValueBuilder {
         var deadline: Int64?
         if hasDeadlines {
             let number = try reader.number()
-            if number > UInt64(FieldDeadlines.deadlineMax) + 1 { throw .bad("a field's deadline is too late") }
+            if number > UInt64(FieldDeadlines.deadlineMax) + 1 { throw .bad("a hash field's expiry time is out of range") }
             if number > 0 { deadline = Int64(number - 1) }
         }
         try put(field, value)
@@ -129,7 +129,7 @@ final class HashBuilder: ValueBuilder {
         }
         digest.add(pair)
         left -= 1
-        if left == 0 && hasDeadlines && !hasDeadline { throw .bad("none of a hash's fields has a deadline") }
+        if left == 0 && hasDeadlines && !hasDeadline { throw .bad("a hash is marked as having field TTLs but has none") }
         return left == 0
     }
 
@@ -140,21 +140,21 @@ final class HashBuilder: ValueBuilder {
         } else {
             packed = try PackedBuilder(&reader)
             left = (packed?.left ?? 0) / 2
-            if packed?.left != left * 2 { throw .bad("every field has a value") }
+            if packed?.left != left * 2 { throw .bad("a hash has different numbers of fields and values") }
         }
-        if left == 0 { throw .bad("a hash has fields") }
+        if left == 0 { throw .bad("a hash is empty") }
     }
 
     private func put(_ field: PackedElement, _ value: PackedElement) throws(StateHalt) {
         if let list = packed?.list {
-            if list.find(field, from: list.first, skipping: 1) != nil { throw .bad("a field comes twice") }
+            if list.find(field, from: list.first, skipping: 1) != nil { throw .bad("a hash field is duplicated") }
             try packed?.append(field)
             try packed?.append(value)
             return
         }
-        if field.isInteger || value.isInteger { throw .bad("fields and values of a table are bytes") }
+        if field.isInteger || value.isInteger { throw .bad("a field or value of a hash table is encoded as an integer") }
         if !keeps { return }
-        if table?.put(field.bytes, value: value.bytes, replacing: false) != .inserted { throw .bad("a field comes twice") }
+        if table?.put(field.bytes, value: value.bytes, replacing: false) != .inserted { throw .bad("a hash field is duplicated") }
         bytes += HashValue.entryBytes(field.bytes.count, value.bytes.count)
     }
 

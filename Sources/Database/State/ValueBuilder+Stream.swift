@@ -64,19 +64,19 @@ final class StreamBuilder: ValueBuilder {
         }
         framed.append(elements)
         framed.append(byte: 0xFF)
-        if framed.count > Int(Int32.max) { throw .bad("a node of a stream is too long") }
+        if framed.count > Int(Int32.max) { throw .bad("a stream node is too long") }
         framed.overwrite(at: 0, integer: UInt32(framed.count))
         var made: StreamNode?
         do throws(RDBError) {
             var source = try StreamNodeReader(framed.view, base: base, after: lastNode)
             made = try source.node()
         } catch {
-            throw .bad("a node of a stream is damaged")
+            throw .bad("a stream node is damaged")
         }
-        guard let made else { throw .bad("a node of a stream has entries") }
+        guard let made else { throw .bad("a stream node is empty") }
         if made.lastID > stream.position.lastID {
             made.page.release()
-            throw .bad("no entry of a stream is behind its last ID")
+            throw .bad("a stream has an entry after its last ID")
         }
         let isFirst = lastNode == nil
         lastNode = made.lastID
@@ -100,8 +100,8 @@ final class StreamBuilder: ValueBuilder {
         let entriesRead = try reader.signed()
         let nextConsumer = try reader.number()
         left = try reader.count()
-        if !stream.addGroup(name, lastID: lastID, entriesRead: entriesRead) { throw .bad("a group comes twice") }
-        guard let edit = stream.edit(name) else { throw .bad("a group that was added is there") }
+        if !stream.addGroup(name, lastID: lastID, entriesRead: entriesRead) { throw .bad("a consumer group is duplicated") }
+        guard let edit = stream.edit(name) else { throw .bad("a consumer group is missing after it was added") }
         self.edit = edit
         edit.group.nextConsumer = nextConsumer
         groupDigest = Digest(name, seed: seed)
@@ -114,11 +114,13 @@ final class StreamBuilder: ValueBuilder {
         let name = try reader.bytes()
         let consumer = StreamConsumer(
             number: try reader.number(), seenTime: try reader.integer(Int64.self), activeTime: try reader.integer(Int64.self))
-        guard let group = edit?.group else { throw .bad("a consumer has a group") }
-        if let lastConsumer, lastConsumer.withView({ $0.compare(name) }) >= 0 { throw .bad("a group's consumers ascend by name") }
+        guard let group = edit?.group else { throw .bad("a consumer belongs to no group") }
+        if let lastConsumer, lastConsumer.withView({ $0.compare(name) }) >= 0 {
+            throw .bad("a group's consumers are out of order")
+        }
         lastConsumer = name.array
         if consumer.number >= group.nextConsumer || group.hasConsumer(consumer.number) {
-            throw .bad("a consumer's number is its own, and below the next one's")
+            throw .bad("a consumer's number is duplicated or out of range")
         }
         group.add(consumer, named: name)
         groupDigest.append(consumer, name: Digest(name, seed: seed))
@@ -131,8 +133,10 @@ final class StreamBuilder: ValueBuilder {
         let id = StreamID(milliseconds: milliseconds, sequence: try reader.number())
         let pending = StreamPending(
             consumer: try reader.number(), deliveryTime: try reader.signed(), deliveryCount: try reader.signed())
-        guard let group = edit?.group, group.hasConsumer(pending.consumer) else { throw .bad("a pending entry has a consumer") }
-        if let lastPending, id <= lastPending { throw .bad("a group's pending entries ascend") }
+        guard let group = edit?.group, group.hasConsumer(pending.consumer) else {
+            throw .bad("a pending entry has an unknown consumer")
+        }
+        if let lastPending, id <= lastPending { throw .bad("a group's pending entries are out of order") }
         lastPending = id
         if keeps { group.put(id, pending, old: nil) }
         groupDigest.append(id, pending, consumer: Digest(group.consumerName(pending.consumer), seed: seed))

@@ -26,7 +26,7 @@ class ValueBuilder {
 
     /// A builder for a value of this type and form.
     static func make(_ type: ValueType, form: UInt8, seed: UInt64, keeps: Bool = true) throws(StateHalt) -> ValueBuilder {
-        if form > StateForm.last(of: type) { throw .bad("a value's form is not known") }
+        if form > StateForm.last(of: type) { throw .bad("a value has an unknown encoding") }
         switch type {
         case .list: return ListBuilder(seed: seed, isChunked: form == StateForm.table, keeps: keeps)
         case .set where form == StateForm.integers: return IntegerSetBuilder(seed: seed, keeps: keeps)
@@ -37,7 +37,7 @@ class ValueBuilder {
                 seed: seed, isTable: form & 1 == StateForm.table, hasDeadlines: form & StateForm.fieldDeadlines != 0,
                 keeps: keeps)
         case .stream: return StreamBuilder(seed: seed, keeps: keeps)
-        case .string: throw .bad("a string is no collection")
+        case .string: throw .bad("a string has a collection encoding")
         }
     }
 }
@@ -71,7 +71,7 @@ struct PackedBuilder {
     init(_ reader: inout StateReader) throws(StateHalt) {
         left = try reader.count()
         bytes = try reader.count(max: Int(Int32.max))
-        if left > bytes / 2 { throw .bad("an element of a packed collection has two bytes at least") }
+        if left > bytes / 2 { throw .bad("a packed collection is too small for its element count") }
         list = PackedList(room: min(bytes, PackedBuilder.roomMax))
     }
 
@@ -82,14 +82,14 @@ struct PackedBuilder {
     @inline(__always)
     mutating func append(_ element: PackedElement, isScore: Bool = false) throws(StateHalt) {
         if !element.isInteger, !isScore, PackedElement.canonicalInteger(element.bytes) != nil {
-            throw .bad("an integer stands as bytes where it is an integer")
+            throw .bad("an integer is encoded as a string")
         }
         if left == 0 || PackedEntry.totalBytes(element) > bytes - list.byteCount {
-            throw .bad("a packed collection has other bytes than it says")
+            throw .bad("a packed collection's size does not match its header")
         }
         list.append(element)
         left -= 1
-        if left == 0 && list.byteCount != bytes { throw .bad("a packed collection has other bytes than it says") }
+        if left == 0 && list.byteCount != bytes { throw .bad("a packed collection's size does not match its header") }
     }
 }
 
@@ -129,19 +129,19 @@ class ListBuilder: ValueBuilder {
     private func begin(_ reader: inout StateReader) throws(StateHalt) -> Bool {
         if isChunked && height == 0 {
             height = Int(try reader.byte())
-            if height == 0 || height > TreePath.depthMax { throw .bad("a list's tree is too high") }
+            if height == 0 || height > TreePath.depthMax { throw .bad("a list's tree height is out of range") }
             return false
         }
         if isChunked && nodes.count < height {
             let children = Int(try reader.byte())
             if children == 0 || children > CountedNode.childrenMax {
-                throw .bad("a node of a list has no such number of children")
+                throw .bad("a list node has an invalid number of children")
             }
             nodes.append((CountedNode(level: UInt8(height - nodes.count), room: children), children))
             return false
         }
         packed = try PackedBuilder(&reader)
-        if packed?.left == 0 { throw .bad("a list has elements") }
+        if packed?.left == 0 { throw .bad("a list is empty") }
         return false
     }
 
@@ -187,15 +187,17 @@ final class IntegerSetBuilder: ValueBuilder {
         guard var set else {
             let width = Int(try reader.byte())
             left = try reader.count()
-            if width != 2 && width != 4 && width != 8 || left == 0 { throw .bad("a set of integers has a width and members") }
+            if width != 2 && width != 4 && width != 8 || left == 0 {
+                throw .bad("an integer set is empty or has an invalid width")
+            }
             self.set = IntegerSet(width: width)
             return false
         }
         let element = try reader.element()
         if !element.isInteger || IntegerSet.width(of: element.integer) > set.width {
-            throw .bad("a member of a set of integers is no such integer")
+            throw .bad("a member of an integer set is not an integer of the set's width")
         }
-        if set.count > 0 && set[set.count - 1] >= element.integer { throw .bad("a set's integers ascend") }
+        if set.count > 0 && set[set.count - 1] >= element.integer { throw .bad("an integer set's members are out of order") }
         _ = set.insert(element.integer)
         self.set = set
         digest.add(element.withBytes { Digest($0, seed: seed) })
@@ -238,16 +240,16 @@ final class SetBuilder: ValueBuilder {
                 packed = try PackedBuilder(&reader)
                 left = packed?.left ?? 0
             }
-            if left == 0 { throw .bad("a set has members") }
+            if left == 0 { throw .bad("a set is empty") }
             return false
         }
         let element = try reader.element()
         if let list = packed?.list {
-            if list.find(element, from: list.first) != nil { throw .bad("a member comes twice") }
+            if list.find(element, from: list.first) != nil { throw .bad("a member is duplicated") }
             try packed?.append(element)
         } else {
-            if element.isInteger { throw .bad("members of a table are bytes") }
-            if keeps && table?.put(element.bytes, replacing: false) != .inserted { throw .bad("a member comes twice") }
+            if element.isInteger { throw .bad("a member of a hash table is encoded as an integer") }
+            if keeps && table?.put(element.bytes, replacing: false) != .inserted { throw .bad("a member is duplicated") }
             bytes += SetValue.entryBytes(element.bytes.count)
         }
         digest.add(element.withBytes { Digest($0, seed: seed) })

@@ -149,19 +149,19 @@ extension StateMachine {
             let value = try reader.signed()
             if name.equals(ByteView(StateMachine.versionParameter)) {
                 guard let number = UInt8(exactly: value), number > clusterVersion.rawValue else {
-                    throw .bad("no cluster has a version like this")
+                    throw .bad("the cluster version is out of range")
                 }
                 setVersion(ClusterVersion(rawValue: number))
                 continue
             }
             if name.equals(ByteView(CommandClock.recordedName)), execution.clock.raise(to: UInt64(bitPattern: value)) { continue }
             guard let parameter = ClusterParameter.named(name), parameter.range.contains(value) else {
-                throw .bad("a parameter is not known, or its value is out of range")
+                throw .bad("a parameter is unknown, or its value is out of range")
             }
             _ = parameter.path(&values, Int(value))
         }
         if !KeyspaceEventKinds.known.isSuperset(of: values.notified) {
-            throw .bad("a parameter is not known, or its value is out of range")
+            throw .bad("a parameter is unknown, or its value is out of range")
         }
         (execution.limits, execution.historyLimits) = (values.collections, values.history)
         (execution.scriptLimits, execution.notified) = (values.scripts, values.notified)

@@ -93,7 +93,7 @@ struct FragmentTable {
     /// Reads what `encode` wrote.
     mutating func restore(_ reader: inout StateReader) throws(StateHalt) {
         for _ in 0..<(try reader.count(max: SessionTable.recordedMax)) {
-            guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a node has a smaller number") }
+            guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a fragment's node id is out of range") }
             let (owner, total) = (NodeID(node), try reader.count(max: CommandBatch.assembledBytesMax))
             let count = try reader.count()
             let digest = Digest(high: try reader.integer(UInt64.self), low: try reader.integer(UInt64.self))

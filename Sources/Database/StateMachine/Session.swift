@@ -68,10 +68,10 @@ struct SessionTable {
     /// Reads what `encode` wrote.
     mutating func restore(_ reader: inout StateReader) throws(StateHalt) {
         for _ in 0..<(try reader.count(max: SessionTable.recordedMax)) {
-            guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a node has a smaller number") }
+            guard let node = UInt32(exactly: try reader.number()) else { throw .bad("a session's node id is out of range") }
             let session = Session(
                 node: NodeID(node), incarnation: Incarnation(try reader.number()), lastApplied: try reader.number())
-            if let last = sessions.last, session.node <= last.node { throw .bad("sessions ascend by node") }
+            if let last = sessions.last, session.node <= last.node { throw .bad("the sessions are out of order") }
             sessions.append(session)
         }
     }

@@ -257,7 +257,9 @@ package final class StateMachine {
     private func executeCommand(_ reply: ReplyWriter) {
         guard let resolved, resolved._withUnsafeGuaranteedRef({ $0.body != nil }) else {
             // Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
-            if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command is not carried out in the log") }
+            if !table.replyError(resolution, arguments, reply) {
+                reply.error("ERR this command can't be executed from the Raft log")
+            }
             return
         }
         execution.blocking.mayBlock = true

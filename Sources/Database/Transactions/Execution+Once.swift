@@ -44,7 +44,7 @@ extension Execution {
             || inner.flags.contains(.pubsub) && inner.flags.contains(.noScript)
         {
             return reply.error(
-                text: "ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for '\(inner.fullName)'; "
+                text: "ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not '\(inner.fullName)'; "
                     + "nothing was executed")
         }
         var digest = Array(inner.fullName.utf8).withView { Digest($0, seed: seed) }
@@ -97,7 +97,7 @@ extension Execution {
             writer.error(
                 text:
                     "ERR the command with this id was executed before; its reply had \(reply.integer(at: 0, as: UInt64.self)) bytes "
-                    + "and was not kept, as more than \(Execution.onceReplyBytesMax) are not")
+                    + "and was not kept, because the limit is \(Execution.onceReplyBytesMax) bytes")
         }
     }
 
@@ -132,7 +132,7 @@ extension Execution {
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), reader.integer(UInt64.self) != nil,
             let form = reader.integer(UInt8.self).flatMap(OnceForm.init)
         else {
-            unreachable("a remembered reply is whole")
+            unreachable("a stored KV.ONCE reply has a complete header")
         }
         let rest = known.dropFirst(reader.offset)
         if Digest(high: high, low: low) != once.digest {

@@ -94,7 +94,7 @@ extension Execution {
     private func forgetRecords(_ watcher: WatchTable.Watcher) {
         for key in watcher.keys {
             let removed = key.name.withView { removeRecord(.watch, systemKeys.watch(watcher.client, key.database, $0)) }
-            check(removed, "every watched key has a record")
+            check(removed, "every watched key has a system key")
         }
     }
 

@@ -69,7 +69,7 @@ struct AccessCommands: LocalCommandFamily {
     private func useFile(saves: Bool) {
         guard let path = context.options.access.filePath else {
             return replyError(
-                "ERR This Redis instance is not configured to use an ACL file. Users are stored with the data; for a file of them, start kvd with --aclfile"
+                "ERR This Redis instance is not configured to use an ACL file. Users are stored with the data; to also keep them in a file, start kvd with --aclfile"
             )
         }
         connection.waiting = .file

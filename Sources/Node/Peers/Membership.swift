@@ -42,7 +42,8 @@ final class Membership: NodeComponent {
         }
         for node in members where transport[node] == nil {
             let address: String = add(node).address
-            context.log(.notice, "node \(node) joins at \(address.isEmpty ? "an address not known here" : address)")
+            context.log(
+                .notice, "node \(node) joins \(address.isEmpty ? "(its peer address is not known yet)" : "at " + address)")
         }
         for peer in transport.peers where peer.address.isEmpty { peer.address = address(of: peer.id) }
         absentNodes.trackRemovedNodes()

@@ -55,7 +55,9 @@ final class RejoinGuard {
         replica.withhold(votesUntil: replica.isBlank ? .never : end, acknowledgementsUntil: end)
         if replica.isBlank && context.options.damagedFiles == nil {
             context.log(
-                .notice, "the directory is new: a new cluster starts when all \(transport.peers.count + 1) nodes have connected")
+                .notice,
+                "the data directory is empty: this node will resync if the cluster has data; a new cluster starts only when all \(transport.peers.count + 1) nodes have connected"
+            )
         }
     }
 

@@ -142,7 +142,7 @@ package struct StateFileHeader: Equatable, Sendable {
     static func decode(_ view: ByteView, file: String) throws(StorageError) -> StateFileHeader {
         check(view.count == StateFileFormat.headerBytes, "a header is a block")
         guard view.integer(at: 0, as: UInt64.self) == StateFileFormat.magic else {
-            throw .damaged(file: file, offset: 0, reason: "it does not begin as a state file")
+            throw .damaged(file: file, offset: 0, reason: "it has no state file header")
         }
         let version = view.integer(at: 8, as: UInt32.self)
         guard version == StateFileFormat.version else { throw .unsupportedVersion(file: file, version: version) }

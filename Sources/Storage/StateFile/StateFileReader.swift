@@ -58,13 +58,13 @@ package struct StateFileReader {
         release()
         if isComplete {
             if input.isEmpty { return nil }
-            throw .damaged(file: file, offset: offset, reason: "bytes follow its trailer")
+            throw .damaged(file: file, offset: offset, reason: "there are extra bytes after its trailer")
         }
         guard let header else { return try readHeader() }
         guard input.count >= StateFileFormat.chunkHeaderBytes else { return nil }
         let chunk = ChunkHeader(input.view)
         guard chunk.payloadBytes <= StateFileFormat.chunkBytesMax else {
-            throw .damaged(file: file, offset: offset, reason: "a chunk claims \(chunk.payloadBytes) bytes")
+            throw .damaged(file: file, offset: offset, reason: "a chunk has an invalid length of \(chunk.payloadBytes) bytes")
         }
         guard input.count >= chunk.totalBytes else { return nil }
         return try verify(chunk, input.view.slice(0, chunk.totalBytes), header)
@@ -75,7 +75,7 @@ package struct StateFileReader {
     /// - Throws: `damaged` when the file is not whole.
     package func finish() throws(StorageError) {
         if isComplete && input.count == handedOut { return }
-        throw .damaged(file: file, offset: received, reason: "it ends there and is not complete")
+        throw .damaged(file: file, offset: received, reason: "it is truncated")
     }
 
     private mutating func release() {
@@ -122,17 +122,19 @@ package struct StateFileReader {
             CRC32C.checksum(view.slice(4, end - 4), continuing: header.checksumSeed) == view.integer(at: 0, as: UInt32.self)
         else { throw .damaged(file: file, offset: offset, reason: "a chunk's checksum is wrong") }
         guard chunk.number == chunks + 1, chunk.offset == offset, view.integer(at: 12, as: UInt32.self) == 0 else {
-            throw .damaged(file: file, offset: offset, reason: "chunk \(chunk.number) of offset \(chunk.offset) stands there")
+            throw .damaged(
+                file: file, offset: offset,
+                reason: "found misplaced chunk \(chunk.number), which belongs at offset \(chunk.offset)")
         }
         for position in end..<view.count where view[position] != 0 {
-            throw .damaged(file: file, offset: offset + position, reason: "the end of a chunk's last block is not empty")
+            throw .damaged(file: file, offset: offset + position, reason: "a chunk's padding is not zero")
         }
         let payload = view.slice(StateFileFormat.chunkHeaderBytes, chunk.payloadBytes)
         if chunk.section == .trailer {
             guard chunk.payloadBytes == StateFileFormat.trailerBytes, payload.integer(at: 0, as: UInt64.self) == chunks,
                 payload.integer(at: 8, as: UInt64.self) == payloadBytes,
                 payload.integer(at: 16, as: UInt64.self) == digest
-            else { throw .damaged(file: file, offset: offset, reason: "its trailer does not fit what is before it") }
+            else { throw .damaged(file: file, offset: offset, reason: "its trailer does not match its chunks") }
             isComplete = true
             handOut(view.count)
             return .end

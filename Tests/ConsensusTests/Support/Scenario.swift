@@ -221,7 +221,7 @@ final class Scenario {
         switch cluster.install(member) {
         case .notNeeded: output.append("  not needed")
         case .kept: output.append("  the log behind it stays")
-        case .restarted: output.append("  the log begins anew")
+        case .restarted: output.append("  the log restarts")
         case nil: output.append("  nothing installed")
         }
     }

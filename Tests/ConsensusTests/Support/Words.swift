@@ -24,8 +24,8 @@ enum Words {
         case .installStateFile(let index, let term): "state file \(index)/\(term)"
         case .installStateFileResponse(let index, let succeeded):
             "state file \(index) \(succeeded ? "installed" : "failed")"
-        case .standing(let isReturning): isReturning ? "came back with less" : "is whole again"
-        case .readmission(let index): "taken back at \(index)"
+        case .standing(let isReturning): isReturning ? "lost data" : "is healthy again"
+        case .readmission(let index): "readmitted at \(index)"
         }
     }
 

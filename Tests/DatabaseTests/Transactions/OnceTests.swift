@@ -61,15 +61,15 @@ import Testing
         ("KV.ONCE a GET", "-ERR wrong number of arguments for 'get' command"),
         (
             "KV.ONCE a KV.ONCE b INCR n",
-            "-ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for 'kv.once'; nothing was executed"
+            "-ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not 'kv.once'; nothing was executed"
         ),
         (
             "KV.ONCE a PING",
-            "-ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for 'ping'; nothing was executed"
+            "-ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not 'ping'; nothing was executed"
         ),
         (
             "KV.ONCE a WATCH n",
-            "-ERR KV.ONCE is for commands on data, and behind MULTI for EXEC, and not for 'watch'; nothing was executed"
+            "-ERR KV.ONCE can wrap only a data command or a transaction's EXEC, not 'watch'; nothing was executed"
         ),
     ]) func unsupportedCommandsAreRejected(_ command: String, _ error: String) {
         let machine = ClientsMachine()

@@ -52,7 +52,7 @@ extension Execution {
     /// Reads a message that the history index refers to.
     func keptMessage(_ sequence: UInt64) -> KeptMessage? {
         let message = record(.history, sequenceKey(sequence)).flatMap(KeptMessage.init)
-        check(message != nil, "a kept message has its record")
+        check(message != nil, "a retained message has a system key")
         return message
     }
 
@@ -92,7 +92,7 @@ extension Execution {
         record.append(message)
         let sequence = changes + 1
         setSystemKey(.history, sequenceKey(sequence), record.view)
-        check(changes == sequence, "a record is one change")
+        check(changes == sequence, "writing a system key counts as one change")
         return record.count
     }
 
@@ -107,7 +107,7 @@ extension Execution {
 
     private func removeFirst(of channel: ChannelHistory) {
         guard let sequence = channel.messages.first, let record = record(.history, sequenceKey(sequence)) else {
-            unreachable("a kept message has its record")
+            unreachable("a retained message has a system key")
         }
         history.removeFirst(of: channel, bytes: record.count)
         removeRecord(.history, sequenceKey(sequence))
@@ -129,7 +129,7 @@ extension Execution {
         let sequence = channel.lastSequence
         let record = systemKeys.emptyBuffer(for: .history)
         guard let known = self.record(.history, sequenceKey(sequence)) else {
-            unreachable("a kept message has its record")
+            unreachable("a retained message has a system key")
         }
         history.removeFirst(of: channel, bytes: known.count)
         record.append(known.slice(0, Execution.keptHeadBytes + channel.name.count))
@@ -143,7 +143,9 @@ extension Execution {
         let before = history.forgottenThrough
         for _ in 0...HistoryLimits.removedPerMessage {
             if history.restingCount <= HistoryLimits.restingMax && history.restingBytes <= HistoryLimits.restingBytesMax { break }
-            guard let channel = history.forgetOldestResting() else { unreachable("a channel rests that was counted") }
+            guard let channel = history.forgetOldestResting() else {
+                unreachable("the count of idle channels matches the history")
+            }
             removeRecord(.history, sequenceKey(channel.lastSequence))
         }
         if history.forgottenThrough != before { noteForgotten() }

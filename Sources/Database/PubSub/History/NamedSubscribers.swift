@@ -182,7 +182,7 @@ final class NamedSubscribers {
         _ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ name: [UInt8], after seen: UInt64, isGone: Bool,
         _ execution: Execution
     ) {
-        guard let own = member(kind, topic, client, execution) else { unreachable("a subscription has its record") }
+        guard let own = member(kind, topic, client, execution) else { unreachable("a subscription has a system key") }
         // If its missed messages were sent only later, the client has none of them: it is still where it was to resume.
         let sequence = own.sent.map { seen <= $0 } == true ? own.since : seen
         var others = index.cohorts(beside: own)
