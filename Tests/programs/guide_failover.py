@@ -6,6 +6,9 @@ from tour import examples, expect, failover, hang, store, until
 
 example = examples("failover.md") | examples("subscriptions.md")
 done, refused, tokens, mails, problems = [], [], [], [], []
+# The mailer reports when it gives up a connection, so that a message can be published exactly then.
+mailer_disconnected, subscribe = threading.Event(), example["subscribe"]
+example["subscribe"] = lambda *channels, **options: subscribe(*channels, **{"on_disconnect": mailer_disconnected.set, **options})
 
 
 def producer(day):
@@ -103,8 +106,10 @@ expect("loads", loads, ["ada"])
 
 # A script makes all nodes answer BUSY.
 with socket.create_connection(("127.0.0.1", int(sys.argv[1]))) as endless:
+    mailer_disconnected.clear()
     endless.sendall(b'EVAL "while true do end" 0\r\n')
     until("the cache knows that it is not told", lambda: not example["tracking"].is_set(), seconds=20)
+    until("the subscriber gets BUSY", mailer_disconnected.is_set, seconds=20)
     client.script_kill()
 client.publish("mails", "late")
 client.set("profile:ada", "third")
