@@ -11,7 +11,8 @@
 // - `StateMachine`: begin an entry, step through its items, execute, end. Sessions and expiry are decided there.
 // - `CommandTable` and `Command`: what commands exist, their arity, flags and keys, and the function that runs them.
 //   Definitions and bodies are in the module `Commands`; scripts are run by a `ScriptRunner`.
-// - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers.
+// - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers. Its state is grouped by job
+//   (`CommandOrigin`, `DatabaseSet`, `ReplicatedConfiguration`, `SystemIndexes`, `ScriptingState` and others).
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in.
 // - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands (`Notice`) and
 //   fragments of large commands.

@@ -120,7 +120,7 @@ extension ScriptingCommands {
     /// Loads libraries and stores their sources, all or nothing. `done` gets the error text, if any, possibly in a later slice.
     private static func load(_ sources: [[UInt8]], _ execution: Execution, done: @escaping ([UInt8]?) -> Void) {
         let engine = engine(of: execution)
-        if sources.reduce(execution.scripts.libraryByteCount, { $0 + $1.count }) > ScriptEngine.librariesBytesMax {
+        if sources.reduce(execution.scripting.cache.libraryByteCount, { $0 + $1.count }) > ScriptEngine.librariesBytesMax {
             return done(
                 Array("ERR the libraries would have more than \(ScriptEngine.librariesBytesMax) bytes, which is the limit".utf8))
         }
@@ -331,8 +331,8 @@ extension Execution {
     func library(_ name: [UInt8]) -> ByteView? { libraryKey(name).withView { record(.script, $0) } }
 
     func keepLibrary(_ name: [UInt8], _ source: ByteView) {
-        if let before = library(name) { scripts.libraryWent(bytes: before.count) }
-        scripts.libraryCame(bytes: source.count)
+        if let before = library(name) { scripting.cache.libraryWent(bytes: before.count) }
+        scripting.cache.libraryCame(bytes: source.count)
         libraryKey(name).withView { setSystemKey(.script, $0, source) }
     }
 
@@ -345,13 +345,13 @@ extension Execution {
     /// Removes a library; false if it does not exist.
     func forgetLibrary(_ name: [UInt8]) -> Bool {
         guard let source = library(name) else { return false }
-        scripts.libraryWent(bytes: source.count)
-        scriptRunner.map(ScriptingCommands.engine)?.removeLibrary(name)
+        scripting.cache.libraryWent(bytes: source.count)
+        scripting.runner.map(ScriptingCommands.engine)?.removeLibrary(name)
         return libraryKey(name).withView { removeRecord(.script, $0) }
     }
 
     func forgetLibraries() {
-        scriptRunner.map(ScriptingCommands.engine)?.removeLibraries()
+        scripting.runner.map(ScriptingCommands.engine)?.removeLibraries()
         for name in libraryNames() { _ = forgetLibrary(name) }
     }
 }

@@ -70,7 +70,7 @@ extension ScriptEngine {
         if let rejection = ScriptHeader.readLibrary(source, into: &header) { return .failure(LoadError(rejection)) }
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         host.countsRegistrations = isNew
-        host.execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
+        host.execution.scripting.slice -= source.count * ScriptEngine.instructionsPerByte
         let script: Engine.Unit
         do throws(Engine.CompileError) {
             script = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_function"))
@@ -79,7 +79,7 @@ extension ScriptEngine {
         engine.beginLibrary(seed: 0, globals: loadGlobals)
         engine.call(script.function, with: [])
         let progress = resumeLoading()
-        host.execution.scriptSlice -= engine.instructionsUsed
+        host.execution.scripting.slice -= engine.instructionsUsed
         var error: LoadError?
         if case .finished = progress {
             if host.registered.isEmpty { error = LoadError("ERR No functions registered") }
@@ -110,7 +110,7 @@ extension ScriptEngine {
         let others = loadedLibraries().filter { !replaced.contains($0.name) }
         let count = (others + libraries).reduce(0) { $0 + $1.functions.count }
         if areNew && count > ScriptEngine.functionsMax { return ScriptEngine.tooManyFunctions }
-        host.execution.scriptSlice -= count * 100
+        host.execution.scripting.slice -= count * 100
         func key(_ function: ScriptFunction) -> [UInt8] { function.name.map { lowercased($0) } }
         var taken = Set(others.flatMap(\.functions).map(key))
         for library in libraries {
@@ -133,7 +133,7 @@ extension ScriptEngine {
     /// Removes a library, if it exists.
     func removeLibrary(_ name: [UInt8]) {
         var all = loadedLibraries()
-        host.execution.scriptSlice -= all.count * 20
+        host.execution.scripting.slice -= all.count * 20
         guard let place = all.firstIndex(where: { $0.name == name }) else { return }
         discard(all.remove(at: place))
         libraries = all

@@ -113,7 +113,7 @@ final class ScriptEngine {
             return nil
         }
         // The compiler can't be suspended, but the work after it can wait. So one turn compiles at most one long source.
-        execution.scriptSlice -= source.count * ScriptEngine.instructionsPerByte
+        execution.scripting.slice -= source.count * ScriptEngine.instructionsPerByte
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
             if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { forgetScripts() }
@@ -184,7 +184,7 @@ final class ScriptEngine {
     private func begin(label: [UInt8], isReadOnly: Bool, globals: Table?, _ execution: Execution) {
         check(!isRunning, "one script runs at a time")
         // Nothing can be compiled while a script is suspended, and the node may need the libraries during that time.
-        if libraries == nil && execution.scripts.libraryCount > 0 { _ = loadedLibraries() }
+        if libraries == nil && execution.scripting.cache.libraryCount > 0 { _ = loadedLibraries() }
         isRunning = true
         isFunctionRunning = globals != nil
         runCount += 1
@@ -199,8 +199,8 @@ final class ScriptEngine {
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead)
-        if !execution.isRead { execution.scriptOrders.scriptBegins(execution.clusterVersion) }
-        execution.clock.scriptBegins()
+        if !execution.isRead { execution.scripting.orders.scriptBegins(execution.clusterVersion) }
+        execution.origin.scriptBegins()
     }
 
     /// The tables KEYS and ARGV. Returns nil after replying with an error.
@@ -232,7 +232,7 @@ final class ScriptEngine {
     /// - Parameter willReply: called before the script replies.
     func goOn(_ execution: Execution, _ willReply: () -> Void) {
         check(isRunning, "only a running script is resumed")
-        if execution.scriptSlice <= 0 {
+        if execution.scripting.slice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
             execution.suspend()
             return
@@ -241,11 +241,13 @@ final class ScriptEngine {
         while true {
             let before = engine.instructionsUsed
             // Long arguments may have used more than the first instruction quota.
-            if !isRead && before > execution.scriptOrders.allowed && !engine.isCollecting {
-                execution.scriptOrders.isAwaited = true
+            if !isRead && before > execution.scripting.orders.allowed && !engine.isCollecting {
+                execution.scripting.orders.isAwaited = true
             }
-            if !isRead && execution.scriptOrders.isAwaited {
-                switch execution.scriptOrders.follow(used: before, hasWritten: host.hasWritten, entry: execution.entryIndex) {
+            if !isRead && execution.scripting.orders.isAwaited {
+                switch execution.scripting.orders.follow(
+                    used: before, hasWritten: host.hasWritten, entry: execution.origin.entryIndex)
+                {
                 case .goesOn: break
                 case .ends: return endForUser(execution, willReply)
                 case .waits:
@@ -253,15 +255,15 @@ final class ScriptEngine {
                     return
                 }
             }
-            let allowed = isRead ? .max : execution.scriptOrders.allowed
-            let progress = engine.resume(budget: min(max(1, execution.scriptSlice), allowed - before))
-            execution.scriptSlice -= max(engine.instructionsUsed - before, 0)
+            let allowed = isRead ? .max : execution.scripting.orders.allowed
+            let progress = engine.resume(budget: min(max(1, execution.scripting.slice), allowed - before))
+            execution.scripting.slice -= max(engine.instructionsUsed - before, 0)
             if case .paused = progress {
-                execution.scriptSlice -= ScriptEngine.collectionStep
+                execution.scripting.slice -= ScriptEngine.collectionStep
                 // The instruction quota is used up. A collection in progress must finish first, so that every node reaches the
                 // same out-of-memory decision.
                 if engine.instructionsUsed > allowed && !engine.isCollecting { continue }
-                if execution.scriptSlice > 0 { continue }
+                if execution.scripting.slice > 0 { continue }
                 execution.suspend()
                 return
             }

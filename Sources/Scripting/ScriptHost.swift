@@ -145,7 +145,7 @@ final class ScriptHost {
             } else {
                 let reply = host.reply.view
                 try call.charge(host.commandCost + reply.count / 16)
-                if host.execution.scriptSlice <= 0 { call.giveUpBudget() }
+                if host.execution.scripting.slice <= 0 { call.giveUpBudget() }
                 try heap.requireRoom(forString: reply.count)
                 isError = reply[0] == UInt8(ascii: "-")
                 var reader = LuaValueReader(bytes: reply, heap: heap, names: host.names)
@@ -236,7 +236,7 @@ final class ScriptHost {
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
         let work: CommandWork = command.work
-        execution.scriptMeter.work = work == .argumentsAndReply ? 0 : work.before(command, arguments, execution)
+        execution.scripting.meter.work = work == .argumentsAndReply ? 0 : work.before(command, arguments, execution)
         reply.limitGrowth(to: execution.budget.workBytes)
         execution.call(command, arguments.views, reply: writer, mayWait: false)
         if reply.endLimit() {
@@ -248,23 +248,23 @@ final class ScriptHost {
         if !command.flags.contains(.fast) || reply.count > 256 { count(work, of: command, execution) }
         execution.deliveries.called(
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
-            by: execution.isRead ? nil : execution.item.owner)
+            by: execution.isRead ? nil : execution.origin.item.owner)
         return nil
     }
 
     /// Charges the work of the command just executed. Before cluster version 3 it counts only against the slice.
     private func count(_ kind: CommandWork, of command: Command, _ execution: Execution) {
-        if let less = kind.endedEarly(arguments, reply: reply.view) { execution.scriptMeter.work = less }
+        if let less = kind.endedEarly(arguments, reply: reply.view) { execution.scripting.meter.work = less }
         let type = reply.view[0]
         // SORT may fail at its last element, whereas LCS refuses what would take too long.
         if type != UInt8(ascii: "-") || kind != .pairsOfBytes {
             // Converting many elements takes longer than converting one string of the same size.
             let work =
-                max(0, execution.scriptMeter.work + kind.after(arguments, execution))
+                max(0, execution.scripting.meter.work + kind.after(arguments, execution))
                 + (type == UInt8(ascii: "$") ? 0 : reply.count / 4)
-            if execution.clusterVersion >= .third { commandCost += work } else { execution.scriptSlice -= work }
+            if execution.clusterVersion >= .third { commandCost += work } else { execution.scripting.slice -= work }
         }
-        if execution.scriptMeter.isTurnLong?() == true { execution.scriptSlice = 0 }
+        if execution.scripting.meter.isTurnLong?() == true { execution.scripting.slice = 0 }
     }
 
     /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE.
@@ -353,7 +353,7 @@ final class ScriptHost {
         }
         try call.charge(1000 + text.count + omittedBytes)
         let execution = host(call).execution
-        execution.deliveries.log(level: Int(level), text.view, by: execution.isRead ? nil : execution.item.owner)
+        execution.deliveries.log(level: Int(level), text.view, by: execution.isRead ? nil : execution.origin.item.owner)
     }
 
     private static func setVersion(_ call: inout Call) throws(Failure) {

@@ -136,8 +136,8 @@ package enum ScriptingCommands {
         // An argument of another length is not a hash, whatever the other arguments are.
         if execution.arguments[1].count != SHA1.byteCount * 2 { return execution.reply.error(unknown) }
         guard let keys = keyCount(execution) else { return }
-        if let engine = execution.scriptRunner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
-            execution.scriptMeter.willWork?()
+        if let engine = execution.scripting.runner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
+            execution.scripting.meter.willWork?()
             if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
             return
         }

@@ -71,7 +71,9 @@ import Testing
 
     /// The instruction count is replicated state, so it includes the part of a line that is cut off.
     @Test func aLogLineIsChargedInFull() {
-        execution.scriptLimits.instructions = 1_000_000
+        var parameters = execution.parameters
+        parameters.scripts.instructions = 1_000_000
+        execution.setParameters(parameters)
         let source = "local t = {} for i = 1, ARGV[2] do t[i] = ARGV[1] end redis.log(0, unpack(t)) return 1"
         #expect(machine.run(["EVAL", source, "0", long, "950"]) == ":1\r\n")
         #expect(machine.run(["EVAL", source, "0", long, "1000"]).contains("instructions"))

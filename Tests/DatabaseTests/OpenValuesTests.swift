@@ -80,10 +80,10 @@ import Testing
         guard let first = entry(machine, "a"), let second = entry(machine, "b") else { return }
         let held = keyspace.open(first)
         #expect(held === keyspace.open(first), "an open value is opened once")
-        machine.machine.execution.open.close()
+        machine.machine.execution.services.openValues.close()
         #expect(first.barePage != nil && held.entry == nil && !held.isOpen)
         #expect(keyspace.open(second) !== held)
-        machine.machine.execution.open.close()
+        machine.machine.execution.services.openValues.close()
         machine.checkInvariants()
     }
 

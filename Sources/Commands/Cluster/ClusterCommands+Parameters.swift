@@ -54,13 +54,7 @@ extension ClusterCommands {
         }
         if let sentinelNames { execution.setSentinelNames(sentinelNames) }
         if let passwordHash { execution.requirePassword(passwordHash) }
-        if execution.access.parameters != values.access { execution.deliveries.accessChanged() }
-        execution.access.parameters = values.access
-        execution.limits = values.collections
-        execution.notified = values.notified
-        execution.setHistoryLimits(values.history)
-        execution.scriptLimits = values.scripts
-        execution.setMemoryParameters(values.memory)
+        execution.setParameters(values)
         execution.reply.ok()
     }
 }

@@ -151,7 +151,7 @@ extension ServerCommands {
 
     private static func debugSetActiveExpire(_ execution: Execution) {
         guard let value = parseInteger(execution.arguments[2]) else { return execution.notInteger() }
-        execution.removesExpiredKeys = value != 0
+        execution.configuration.setActiveExpiry(value != 0)
         execution.reply.ok()
     }
 }

@@ -33,7 +33,8 @@ extension Execution {
 
     /// Fails the blocked command in `waitingArguments` if its permissions were revoked meanwhile. Its KV.ONCE id stays unused.
     func refuses(_ waiter: Waiter) -> Bool {
-        guard case .command(let command) = table.resolve(waitingArguments), let denial = denial(of: command, waitingArguments)
+        guard case .command(let command) = table.resolve(indexes.storedArguments),
+            let denial = denial(of: command, indexes.storedArguments)
         else { return false }
         forget(waiter)
         deliveries.reply(to: waiter.client, version: waiter.version) {

@@ -32,14 +32,14 @@ struct WaiterRecords: SystemTable {
     /// Unblocks the client, and puts back any elements that it has not received yet.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
         if let waiter = execution.waiters.waiter(of: client) { execution.forget(waiter) }
-        execution.takeBack(execution.handovers.newestFirst(of: client))
+        execution.takeBack(execution.indexes.handovers.newestFirst(of: client))
         execution.observersChanged()
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         let isGone: (ClientReference) -> Bool = { $0.owner == owner && $0.incarnation < incarnation }
         for waiter in execution.waiters.inOrder where isGone(waiter.client) { execution.forget(waiter) }
-        execution.takeBack(execution.handovers.newestFirst(of: owner).filter { isGone($0.client) })
+        execution.takeBack(execution.indexes.handovers.newestFirst(of: owner).filter { isGone($0.client) })
         execution.setAbsent(owner, false)
         execution.observersChanged()
     }
@@ -70,7 +70,7 @@ struct HandoverRecords: SystemTable {
         execution.forEachRecord(kind) { key, value, _ in
             var reader = ByteReader(value)
             guard let client = ClientReference(&reader) else { unreachable("a stored pending delivery can be decoded") }
-            execution.handovers.add(key.integer(at: 0, as: UInt64.self).bigEndian, of: client)
+            execution.indexes.handovers.add(key.integer(at: 0, as: UInt64.self).bigEndian, of: client)
         }
     }
 }
@@ -92,7 +92,7 @@ struct AbsentNodeRecords: SystemTable {
 
 extension Execution {
     /// Whether a node has blocked clients or pending deliveries.
-    func hasWaiting(_ node: NodeID) -> Bool { waiters.hasAny(of: node) || handovers.hasAny(of: node) }
+    func hasWaiting(_ node: NodeID) -> Bool { waiters.hasAny(of: node) || indexes.handovers.hasAny(of: node) }
 
     /// Marks a node as absent, so that its blocked clients are skipped, or as present, which restores their places in the queues.
     func setAbsent(_ node: NodeID, _ isAbsent: Bool) {

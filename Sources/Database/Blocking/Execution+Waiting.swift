@@ -132,7 +132,7 @@ extension Execution {
 
     /// Enables key change reports while any client is blocked.
     package func observersChanged() {
-        if waiters.isEmpty { observers.remove(.waiters) } else { observers.insert(.waiters) }
+        changeTracker.set(.waiters, isActive: !waiters.isEmpty)
     }
 
     // MARK: serving
@@ -142,7 +142,7 @@ extension Execution {
     func serveWaiters() {
         let (outerItem, outerDatabase, outerHandover) = (item, database, blocking.handover)
         while let line = waiters.takeReady() { serve(line) }
-        item = outerItem
+        origin.setItem(outerItem)
         blocking.handover = outerHandover
         select(outerDatabase)
         observersChanged()
@@ -177,12 +177,13 @@ extension Execution {
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .waiter)
         copy.append(record)
         var reader = ByteReader(copy.view)
-        guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: waitingArguments) else {
+        guard let head = WaiterRecord(&reader), RecordedWords.read(&reader, into: indexes.storedArguments) else {
             unreachable("a blocked command's system key can be decoded")
         }
-        item = StateMachine.Item(
+        let retried = StateMachine.Item(
             kind: .command, owner: waiter.client.owner, incarnation: waiter.client.incarnation, number: waiter.item,
             connection: waiter.client.connection, database: waiter.database, version: waiter.version, user: head.user)
+        origin.setItem(retried)
         if checksRights && refuses(waiter) { return true }
         select(waiter.database)
         statistics.waitersTried += 1
@@ -197,15 +198,17 @@ extension Execution {
     /// Executes the command in `waitingArguments` on behalf of the waiter.
     private func executeAgain(_ waiter: Waiter) {
         let carryOut: (ReplyWriter) -> Void = { [self] writer in
-            if case .command(let command) = table.resolve(waitingArguments) {
-                call(command, waitingArguments.views, reply: writer)
+            if case .command(let command) = table.resolve(indexes.storedArguments) {
+                call(command, indexes.storedArguments.views, reply: writer)
             } else {
                 writer.error("ERR this command is not carried out any more")
             }
         }
         // Each blocked XREAD gets its own copy of a new entry, which is then copied once more into its connection.
         var bytesMax: Int = .max
-        if waiter.once == nil, case .command(let command) = table.resolve(waitingArguments), !command.flags.contains(.write) {
+        if waiter.once == nil, case .command(let command) = table.resolve(indexes.storedArguments),
+            !command.flags.contains(.write)
+        {
             bytesMax = budget.workBytes / 2
         }
         deliveries.reply(to: waiter.client, version: waiter.version, bytesMax: bytesMax) { writer in
@@ -261,7 +264,7 @@ extension StateMachine {
     }
 
     /// Whether a client has a pending delivery.
-    package func hasHandover(to client: ClientReference) -> Bool { execution.handovers.has(client) }
+    package func hasHandover(to client: ClientReference) -> Bool { execution.indexes.handovers.has(client) }
 
     /// The number of keys that clients are blocked on, in the whole cluster.
     package var awaitedKeys: Int { execution.waiters.keyCount }

@@ -14,13 +14,13 @@ extension Execution {
     private func handOver(commands: Int, _ write: (ByteBuffer) -> Void) {
         let record = systemKeys.emptyBuffer(for: .handover)
         item.client.append(to: record)
-        record.append(integer: entryIndex.rawValue)
+        record.append(integer: origin.entryIndex.rawValue)
         record.append(byte: UInt8(database))
         record.append(byte: UInt8(commands))
         write(record)
         let sequence = changes + 1
         setSystemKey(.handover, sequenceKey(sequence), record.view)
-        handovers.add(sequence, of: item.client)
+        indexes.handovers.add(sequence, of: item.client)
         blocking.handover = sequence
     }
 
@@ -70,7 +70,7 @@ extension Execution {
     /// The node has sent the reply, so the pop is final. Does nothing if the pop was already undone.
     func confirmHandover(_ sequence: UInt64, by owner: NodeID, _ incarnation: Incarnation) {
         guard let client = handoverClient(sequence), client.owner == owner, client.incarnation == incarnation else { return }
-        handovers.remove(sequence, of: client)
+        indexes.handovers.remove(sequence, of: client)
         removeRecord(.handover, sequenceKey(sequence))
     }
 
@@ -111,13 +111,13 @@ extension Execution {
 
     /// The behaviour of `forgetHandovers` in cluster version 1: unconfirmed deliveries are dropped, and so count as lost.
     private func dropHandovers(from database: Int) {
-        for (sequence, client) in handovers.newestFirst() {
+        for (sequence, client) in indexes.handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else { continue }
             var reader = ByteReader(record)
             guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil,
                 reader.integer(UInt8.self) == UInt8(database)
             else { continue }
-            handovers.remove(sequence, of: client)
+            indexes.handovers.remove(sequence, of: client)
             removeRecord(.handover, sequenceKey(sequence))
         }
     }
@@ -125,8 +125,8 @@ extension Execution {
     /// - Parameter change: gets the offset of the database byte (the command count follows it) and the stored value. Returns
     ///   whether it changed the value.
     private func rewriteHandovers(_ change: (Int, ByteBuffer) -> Bool) {
-        if handovers.isEmpty { return }
-        for (sequence, _) in handovers.newestFirst() {
+        if indexes.handovers.isEmpty { return }
+        for (sequence, _) in indexes.handovers.newestFirst() {
             guard let record = record(.handover, sequenceKey(sequence)) else {
                 unreachable("every pending delivery has a system key")
             }
@@ -147,7 +147,7 @@ extension Execution {
         if pending.isEmpty { return }
         let (outerItem, outerDatabase) = (item, database)
         for (sequence, client) in pending { takeBack(sequence, of: client, behind: entry) }
-        item = outerItem
+        origin.setItem(outerItem)
         select(outerDatabase)
     }
 
@@ -162,20 +162,18 @@ extension Execution {
         if index <= entry.rawValue { return }
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .handover)
         copy.append(record.dropFirst(reader.offset))
-        handovers.remove(sequence, of: client)
+        indexes.handovers.remove(sequence, of: client)
         removeRecord(.handover, sequenceKey(sequence))
-        item.owner = client.owner
-        item.incarnation = client.incarnation
-        item.connection = client.connection
+        origin.setClient(client)
         select(Int(database))
         reader = ByteReader(copy.view)
         let answer = ByteBuffer(capacity: 64)
         for _ in 0..<commands {
-            guard RecordedWords.read(&reader, into: waitingArguments),
-                case .command(let command) = table.resolve(waitingArguments)
+            guard RecordedWords.read(&reader, into: indexes.storedArguments),
+                case .command(let command) = table.resolve(indexes.storedArguments)
             else { unreachable("a pending delivery's undo command is valid") }
             answer.removeAll()
-            call(command, waitingArguments.views, reply: ReplyWriter(answer))
+            call(command, indexes.storedArguments.views, reply: ReplyWriter(answer))
             if answer.view.equals(ByteView(":0\r\n")) { return }
         }
     }

@@ -17,7 +17,7 @@ package struct CommandClock {
     static let recordedName: StaticString = "next-command-time"
 
     /// A script keeps one time from its start to its end.
-    package mutating func scriptBegins() { scriptTime = nil }
+    mutating func scriptBegins() { scriptTime = nil }
 
     /// The time of the running command, at or after `earliest`.
     mutating func time(from earliest: Int64, isRead: Bool, isInScript: Bool) -> Int64 {
@@ -61,6 +61,6 @@ extension Execution {
     package func commandTime() -> WallTime {
         if !isRead && clusterVersion < .fourth { return observedTime }
         let isInScript = isInScript
-        return WallTime(microseconds: clock.time(from: observedTime.microseconds, isRead: isRead, isInScript: isInScript))
+        return WallTime(microseconds: origin.clock.time(from: observedTime.microseconds, isRead: isRead, isInScript: isInScript))
     }
 }

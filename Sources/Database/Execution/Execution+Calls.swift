@@ -61,22 +61,22 @@ extension Execution {
     /// Called after a log item and after expiry: retries blocked commands and stores which watches broke.
     func settle() {
         if waiters.hasReady { serveWaiters() }
-        if observers.contains(.watches) { settleWatches() }
+        if changeTracker.observers.contains(.watches) { settleWatches() }
     }
 
     @inline(never)
     private func observeChange(_ key: ByteView, _ database: Int) {
-        if observers.contains(.waiters) { waiters.changed(key, database) }
-        if observers.contains(.watches) { breakWatches(key, database) }
-        if observers.contains(.caches) { deliveries.changed(key) }
-        if observers.contains(.audit) { audit?.changed(key, database) }
+        if changeTracker.observers.contains(.waiters) { waiters.changed(key, database) }
+        if changeTracker.observers.contains(.watches) { breakWatches(key, database) }
+        if changeTracker.observers.contains(.caches) { deliveries.changed(key) }
+        if changeTracker.observers.contains(.audit) { changeTracker.audit?.changed(key, database) }
     }
 
     @inline(never)
     private func observeChange(ofAll database: Int) {
-        if observers.contains(.waiters) { waiters.changedAll(database) }
-        if observers.contains(.watches) { breakWatches(ofAll: database) }
-        if observers.contains(.caches) { deliveries.changedAll() }
-        if observers.contains(.audit) { audit?.changedAll(database) }
+        if changeTracker.observers.contains(.waiters) { waiters.changedAll(database) }
+        if changeTracker.observers.contains(.watches) { breakWatches(ofAll: database) }
+        if changeTracker.observers.contains(.caches) { deliveries.changedAll() }
+        if changeTracker.observers.contains(.audit) { changeTracker.audit?.changedAll(database) }
     }
 }

@@ -52,7 +52,7 @@ extension Execution {
     /// Drops all keys of a database.
     package func flush(_ keyspace: Keyspace) {
         // A client-side cache may also hold the fact that a key is absent.
-        if observers.contains(.caches) { deliveries.changedAll() }
+        if changeTracker.observers.contains(.caches) { deliveries.changedAll() }
         if keyspace.count == 0 { return }
         _ = stamp()
         noteChange(ofAll: keyspace)
@@ -64,15 +64,14 @@ extension Execution {
     package func swapDatabases(_ first: Int, _ second: Int) {
         _ = stamp()
         if first == second { return }
-        if observers.contains(.watches) {
+        if changeTracker.observers.contains(.watches) {
             breakWatches(ofAll: first, replacedBy: second)
             breakWatches(ofAll: second, replacedBy: first)
         }
         noteChange(ofAll: keyspaces[first])
         noteChange(ofAll: keyspaces[second])
-        keyspaces.swapAt(first, second)
+        databaseSet.swap(first, second)
         swapHandovers(first, second)
-        selectAgain()
     }
 
     /// Seconds since the key was last used, as far as this node knows.

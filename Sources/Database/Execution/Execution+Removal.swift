@@ -4,7 +4,7 @@ import Base
 extension Execution {
     /// Removes an expired key.
     func expire(_ key: ByteView, in keyspace: Keyspace) {
-        changes += 1
+        changeTracker.countChange()
         statistics.expiredKeys += 1
         deliveries.byNobody { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
@@ -24,12 +24,12 @@ extension Execution {
         check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
-        changes += 1
+        changeTracker.countChange()
         // A watch compares the visible fields, and these were already invisible.
-        let all = observers
-        observers.remove(.watches)
+        let isWatched: Bool = changeTracker.observers.contains(.watches)
+        changeTracker.set(.watches, isActive: false)
         deliveries.byNobody { noteChange(key, in: keyspace) }
-        observers = all
+        changeTracker.set(.watches, isActive: isWatched)
         notify(.hash, "hexpired", key, in: keyspace)
         keyspace.changed(entry, hash, stamp: ChangeStamp(version: changes, usage: entry.usage))
     }
@@ -38,7 +38,7 @@ extension Execution {
     func evict(_ entry: StoredKey, in keyspace: Keyspace) {
         let key: ByteView = entry.key
         if !isAlive(entry) { return expire(key, in: keyspace) }
-        changes += 1
+        changeTracker.countChange()
         statistics.evictedKeys += 1
         credit(entry.creditBytes)
         deliveries.byNobody { noteChange(key, in: keyspace) }

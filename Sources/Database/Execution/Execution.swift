@@ -7,6 +7,9 @@ import RESP
 /// References to objects that outlive the command (the command, the selected keyspace, the arguments) are unmanaged, because
 /// counting them took a third of the time of a short command.
 ///
+/// Related state is grouped in structs that are stored inline. The file of each struct has the accessors that bodies use, such as
+/// `now`, `keyspace` and `limits`.
+///
 /// A body validates everything first. It either replies with an error and changes nothing, or does all of its work.
 @usableFromInline package final class Execution {
     /// The number of databases.
@@ -19,175 +22,56 @@ import RESP
     /// Discards everything on nodes that don't have the client's connection.
     package internal(set) var reply: ReplyWriter
     package internal(set) unowned(unsafe) var command: Command
-    /// The number of the selected database, and its keyspace.
-    @usableFromInline package internal(set) var database = 0
-    private var selected: Unmanaged<Keyspace>
-    /// The log item being executed.
-    package internal(set) var item = StateMachine.Item()
-    /// The index and `CommandBatch` format of its entry.
-    package var entryIndex = LogIndex.zero
-    var entryFormat: UInt8 = CommandBatch.version
-    /// Whether the command runs outside the log, and so may only read.
-    package internal(set) var isRead = false
-    /// Whether a read counts as an access to its keys; false under CLIENT NO-TOUCH. Not replicated.
-    package var notesUse = true
-    /// The time of the entry or, for a read, of the last entry applied. It decides which keys have expired.
-    package internal(set) var now = WallTime(microseconds: 0)
-    /// The time that TTLs are counted from: `now`, or later for a read.
-    package var observedTime = WallTime(microseconds: 0)
-    /// The time that TIME reports.
-    package var clock: CommandClock = CommandClock()
+    @usableFromInline package var origin: CommandOrigin = CommandOrigin()
     /// Seeded by the log entry or, for a read, by the reading node.
     package var random = RandomGenerator(seed: 0)
     /// For the decimal text of numbers and other short-lived bytes.
     package let scratch = ByteBuffer()
-
-    // MARK: data
-
-    /// The seed of all hashes.
-    package let seed: UInt64
-    /// All databases by number, followed by the keyspace of the system keys.
-    package internal(set) var keyspaces: [Keyspace]
-    /// The number of changes to keys since the cluster began, which is also the newest key version.
-    package internal(set) var changes: UInt64 = 0
-    /// The consumers of key changes (`noteChange`).
-    var observers: Observers = []
-    var audit: ChangeAudit?
-    /// The lazy-free queue.
-    package let lazyFreeQueue = LazyFreeQueue()
-    /// The small collections that the running command has opened.
-    let open = OpenValues()
-    /// The open point-in-time views of the state.
-    let records = OpenViews()
-    /// The same two without reference counting, for the end of every command.
-    private let openReference: Unmanaged<OpenValues>
-    private let recordsReference: Unmanaged<OpenViews>
-    let systemKeys: SystemKeyEncoder = SystemKeyEncoder()
-
-    // MARK: replicated configuration
-
-    package internal(set) var clusterVersion = ClusterVersion.newest
-    /// The commands of that version.
-    package internal(set) var table: CommandTable
-    /// The sizes at which collections leave their compact encoding.
-    package var limits = CollectionLimits()
-    /// `maxmemory` and the eviction policy.
-    package internal(set) var memory: MemoryParameters = MemoryParameters() {
-        didSet { usage.follow(memory) }
-    }
-    /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
-    package var removesExpiredKeys = true
-    /// `notify-keyspace-events`.
-    @usableFromInline package var notified: KeyspaceEventKinds = []
-    package var scriptLimits = ScriptLimits()
-    package var historyLimits = HistoryLimits()
-    /// The patterns of channels whose messages bypass the log.
-    var volatilePatterns: [[UInt8]] = []
-    /// The master names under which Sentinel clients find the cluster.
-    var sentinelNames = SentinelNames.first
-
-    // MARK: components
-
-    package var access: AccessState
-    package internal(set) var budget: MemoryBudget = MemoryBudget()
-    package let usage: KeyUsage = KeyUsage()
+    var blocking: BlockingState = BlockingState()
+    var onceCapture: OnceCapture = OnceCapture()
     /// The keyspace events of the running command.
     @usableFromInline package let events = KeyspaceEvents()
     /// Replies and messages for clients other than the one whose command is running.
     package let deliveries = Deliveries()
-    let watches: WatchTable
-    let onceReplies: OnceReplyStore = OnceReplyStore()
-    var onceCapture: OnceCapture = OnceCapture()
+
+    // MARK: the state
+
+    @usableFromInline let services: KeyspaceServices
+    @usableFromInline var databaseSet: DatabaseSet
+    var changeTracker: ChangeTracker = ChangeTracker()
+    let indexes: SystemIndexes
+    @usableFromInline package var configuration: ReplicatedConfiguration
+    package var access: AccessState
+    package internal(set) var budget: MemoryBudget = MemoryBudget()
+    var pubSub: PubSubState
+    @usableFromInline package var scripting: ScriptingState = ScriptingState()
     package var hyperLogLogCounts = HyperLogLogCounts()
-    package var statistics = DatabaseStatistics()
-
-    // Blocking commands.
-    package let waiters: WaitingLines
-    let handovers = PendingDeliveries()
-    var blocking: BlockingState = BlockingState()
-    /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
-    let waitingArguments = Arguments()
-
-    // Pub/sub.
-    package var subscriptions: SubscriptionIndex
-    var history: MessageHistory
-    let namedSubscribers: NamedSubscribers = NamedSubscribers()
-
-    // Scripts.
-    package var scripts = ScriptCache()
-    package internal(set) var scriptRunner: (any ScriptRunner)?
-    /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
-    package var scriptSlice = Int.max
-    package var scriptMeter = ScriptMeter()
-    package var scriptOrders = ScriptOrders()
-    var scriptMemory: ScriptMemory = ScriptMemory()
-    var suspension: Suspension = Suspension()
+    package internal(set) var statistics = DatabaseStatistics()
 
     init(seed: UInt64, table: CommandTable) {
-        var keyspaces: [Keyspace] = []
-        for identity in 0...Execution.databases {
-            keyspaces.append(
-                Keyspace(seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: open, records: records, usage: usage)
-            )
-        }
-        self.keyspaces = keyspaces
-        openReference = Unmanaged.passUnretained(open)
-        recordsReference = Unmanaged.passUnretained(records)
-        self.seed = seed
-        subscriptions = SubscriptionIndex(seed: seed)
-        history = MessageHistory(seed: seed)
-        waiters = WaitingLines(seed: seed)
-        self.table = table
+        let (services, indexes) = (KeyspaceServices(seed: seed), SystemIndexes(seed: seed))
+        self.services = services
+        self.indexes = indexes
+        databaseSet = DatabaseSet(services)
+        configuration = ReplicatedConfiguration(table: table)
         access = AccessState(table)
-        watches = WatchTable(seed: seed)
-        selected = Unmanaged.passUnretained(keyspaces[0])
-        arguments = waitingArguments.views
+        pubSub = PubSubState(seed: seed)
+        arguments = indexes.storedArguments.views
         reply = ReplyWriter(scratch, discards: true)
         command = table.commands[0]
     }
 
-    @inline(__always) var isObserved: Bool { observers.rawValue != 0 }
+    @inline(__always) private var selected: Unmanaged<Keyspace> { databaseSet.selected }
     /// Whether the running command is part of a KV.ONCE.
     var isOnceRunning: Bool { onceCapture.running != nil }
     /// Whether the running command is the retry of a blocked one.
     package var isRetry: Bool { blocking.isRetry }
-    /// Whether a script is suspended, and with it the command that runs it.
-    @inline(__always) package var isSuspended: Bool { suspension.isSuspended }
-
-    /// Suspends the running command. Its callers leave their remaining work with `whenOver`.
-    package func suspend() { suspension.suspend() }
-
-    /// `now` in milliseconds since 1970.
-    @inline(__always)
-    package var nowMilliseconds: Int64 { now.milliseconds }
-
-    /// Selects a database.
-    @inline(__always)
-    package func select(_ number: Int) {
-        if number == database { return }
-        database = number
-        selectAgain()
-    }
-
-    /// Refreshes the selected keyspace after SWAPDB.
-    func selectAgain() { selected = Unmanaged.passUnretained(keyspaces[database]) }
-
-    /// The numbered databases, without the system keyspace.
-    package var databases: ArraySlice<Keyspace> { keyspaces.prefix(Execution.databases) }
-
-    /// The keyspace of the system keys.
-    var system: Keyspace { keyspaces[Execution.databases] }
-
-    /// The selected database.
-    @inline(__always)
-    package var keyspace: Keyspace { selected._withUnsafeGuaranteedRef { $0 } }
 
     /// Ends a command: publishes its keyspace events, informs open point-in-time views, and closes the values that it opened.
     @inline(__always)
     func endCommand() {
         if !notified.isEmpty { publishEvents() }
-        recordsReference._withUnsafeGuaranteedRef { $0.endCommand() }
-        openReference._withUnsafeGuaranteedRef { $0.close() }
+        services.endCommand()
     }
 
     // MARK: looking up
@@ -201,7 +85,7 @@ import RESP
             return nil
         }
         statistics.hits &+= 1
-        if notesUse { noteUse(entry) }
+        if origin.notesUse { noteUse(entry) }
         return entry
     }
 
@@ -404,7 +288,7 @@ import RESP
     @inline(__always)
     func stamp() -> ChangeStamp {
         check(!isRead, "a read-only command changes no keys")
-        changes += 1
+        changeTracker.countChange()
         return ChangeStamp(version: changes, usage: usageStamp)
     }
 
@@ -513,11 +397,6 @@ import RESP
             if let bytes { return bytes }
         }
         return keyspace.mutableString(key, byteCount: byteCount, stamp: entry == nil ? stamp() : lastStamp)
-    }
-
-    /// The database with this number, or nil.
-    package func keyspace(at number: Int64) -> Keyspace? {
-        number >= 0 && number < Int64(Execution.databases) ? keyspaces[Int(number)] : nil
     }
 
     @inline(__always) private var usageStamp: UInt32 { KeyUsage.stamp(at: observedTime, policy: memory.policy) }

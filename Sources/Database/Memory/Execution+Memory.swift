@@ -35,7 +35,7 @@ extension Execution {
 
     /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). False after `OOM` was replied.
     package func admitsGrowth() -> Bool {
-        if !budget.isExhausted || isInScript && scriptMemory.ignoresMaxmemory { return true }
+        if !budget.isExhausted || isInScript && scripting.memory.ignoresMaxmemory { return true }
         return !refuse(budget.refusal, reply)
     }
 
@@ -103,7 +103,7 @@ extension Execution {
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
     /// its first write.
     package func admitsScript(declaring flags: ScriptFlags?) -> Bool {
-        scriptMemory.begin(allowsOOM: flags?.contains(.allowOOM) == true)
+        scripting.memory.begin(allowsOOM: flags?.contains(.allowOOM) == true)
         guard !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else { return true }
         return !refuse(budget.refusal, reply)
     }
@@ -113,20 +113,20 @@ extension Execution {
     package func admits(_ command: Command, _ words: Arguments.Views, inScriptThatWrote hasWritten: Bool, _ reply: ReplyWriter)
         -> Bool
     {
-        if hasWritten { scriptMemory.noteWrite() }
+        if hasWritten { scripting.memory.noteWrite() }
         // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
-        scriptMemory.hold(bytes: 2 * MemoryBudget.overheadBytes)
-        if command.flags.contains(.pubsub) { for index in 1..<words.count { scriptMemory.hold(bytes: words[index].count) } }
+        scripting.memory.hold(bytes: 2 * MemoryBudget.overheadBytes)
+        if command.flags.contains(.pubsub) { for index in 1..<words.count { scripting.memory.hold(bytes: words[index].count) } }
         // A write that is never refused may still store a name: a key (RENAME, SMOVE) or a consumer (XAUTOCLAIM).
         if command.growthFactor == 0 && command.flags.contains(.write) {
-            scriptMemory.hold(bytes: (1..<words.count).reduce(0) { max($0, words[$1].count) })
+            scripting.memory.hold(bytes: (1..<words.count).reduce(0) { max($0, words[$1].count) })
         }
-        if scriptMemory.heldBytes > budget.workBytes {
-            return !refuse(workError(needed: scriptMemory.heldBytes, available: budget.workBytes), reply)
+        if scripting.memory.heldBytes > budget.workBytes {
+            return !refuse(workError(needed: scripting.memory.heldBytes, available: budget.workBytes), reply)
         }
         if command.growthFactor == 0 { return true }
         let cost: Int = cost(of: command, words)
-        if !scriptMemory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
+        if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
         return !refuse(budget.scriptError, reply)
     }
@@ -139,7 +139,8 @@ extension Execution {
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
         let maxmemory: Int =
-            memory.limit == 0 || isInScript && scriptMemory.ignoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
+            memory.limit == 0 || isInScript && scripting.memory.ignoresMaxmemory
+            ? .max : min(memory.limit, budget.maxmemoryRemaining)
         let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + Execution.overdraftBytes))
         return max(small, min(maxmemory, budget.nodeRemaining))
     }
@@ -207,9 +208,9 @@ extension Execution {
     // MARK: parameters
 
     /// Sets the parameters. The old ceiling means nothing under a new limit or policy.
-    package func setMemoryParameters(_ parameters: MemoryParameters) {
+    func setMemoryParameters(_ parameters: MemoryParameters) {
         let isNewLimit: Bool = parameters.limit != memory.limit || parameters.policy != memory.policy
-        memory = parameters
+        configuration.setMemory(parameters, usage: usage)
         if isNewLimit { assumeNoData() }
     }
 

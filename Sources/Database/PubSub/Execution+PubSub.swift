@@ -21,10 +21,10 @@ extension Execution {
     @discardableResult
     package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
         check(!isRead, "a read-only command publishes no messages")
-        let receivers = subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
+        let receivers = pubSub.subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // Every write can cause an event, so events enter the history only if there is a subscriber, or one may resume.
         if !historyLimits.isOff
-            && (!isEvent || receivers > 0 || namedSubscribers.departureCount > 0 || hasAbsentListeners(channel))
+            && (!isEvent || receivers > 0 || indexes.namedSubscribers.departureCount > 0 || hasAbsentListeners(channel))
             && !isVolatile(channel)
         {
             keep(isShard ? .shard : .channel, channel, message)
@@ -35,20 +35,20 @@ extension Execution {
     /// Whether a channel has subscribers on absent nodes. They don't count as receivers, but their node may be alive and deliver
     /// the messages later.
     private func hasAbsentListeners(_ channel: ByteView) -> Bool {
-        if waiters.absent.isEmpty || subscriptions.count == 0 || clusterVersion < .second { return false }
-        return subscriptions.find(.channel, channel) != nil
-            || subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
+        if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .second { return false }
+        return pubSub.subscriptions.find(.channel, channel) != nil
+            || pubSub.subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
     }
 
     /// Delivers a message to this node's subscribers; returns the number of receivers in the whole cluster.
     func deliver(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
         var receivers = 0
-        if let topic = subscriptions.find(isShard ? .shard : .channel, channel) {
+        if let topic = pubSub.subscriptions.find(isShard ? .shard : .channel, channel) {
             receivers = receiverCount(topic)
             deliveries.send(to: topic) { $0.message(isShard ? "smessage" : "message", channel, message) }
         }
-        if isShard || subscriptions.patterns.isEmpty { return receivers }
-        for topic in subscriptions.patterns {
+        if isShard || pubSub.subscriptions.patterns.isEmpty { return receivers }
+        for topic in pubSub.subscriptions.patterns {
             topic.name.withView { pattern in
                 if !globMatch(pattern, channel) { return }
                 receivers += receiverCount(topic)
@@ -65,11 +65,11 @@ extension Execution {
 
     /// Subscribes a client; false if it is already subscribed.
     package func listen(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
-        if !subscriptions.add(kind, name, client) { return false }
-        if namedSubscribers.name(of: client) == nil {
+        if !pubSub.subscriptions.add(kind, name, client) { return false }
+        if indexes.namedSubscribers.name(of: client) == nil {
             setSystemKey(.subscription, systemKeys.subscription(kind, name, client), .empty)
         } else {
-            namedSubscribers.setCompleteSince(kind, name, client, changes, self)
+            indexes.namedSubscribers.setCompleteSince(kind, name, client, changes, self)
         }
         return true
     }
@@ -77,8 +77,8 @@ extension Execution {
     /// Unsubscribes a client; false if it was not subscribed.
     @discardableResult
     package func stopListening(_ kind: TopicKind, _ name: ByteView, _ client: ClientReference) -> Bool {
-        namedSubscribers.unindex(kind, name, client, self)
-        if !subscriptions.remove(kind, name, client) { return false }
+        indexes.namedSubscribers.unindex(kind, name, client, self)
+        if !pubSub.subscriptions.remove(kind, name, client) { return false }
         let removed = removeRecord(.subscription, systemKeys.subscription(kind, name, client))
         check(removed, "a subscription has a system key")
         return true
@@ -86,9 +86,9 @@ extension Execution {
 
     /// Ends all subscriptions of a client.
     func stopListening(_ client: ClientReference) {
-        if subscriptions.counts(of: client).isEmpty { return }
+        if pubSub.subscriptions.counts(of: client).isEmpty { return }
         for kind in TopicKind.allCases {
-            for name in subscriptions.names(of: client, kind) { name.withView { _ = stopListening(kind, $0, client) } }
+            for name in pubSub.subscriptions.names(of: client, kind) { name.withView { _ = stopListening(kind, $0, client) } }
         }
     }
 }
@@ -104,8 +104,8 @@ extension ReplyWriter {
 
 extension StateMachine {
     /// A client's subscription counts.
-    package func listening(of client: ClientReference) -> SubscriptionCounts { execution.subscriptions.counts(of: client) }
+    package func listening(of client: ClientReference) -> SubscriptionCounts { execution.pubSub.subscriptions.counts(of: client) }
 
     /// The number of channels, patterns and shard channels with a subscriber anywhere in the cluster.
-    package var topicCounts: SubscriptionCounts { execution.subscriptions.topicCounts }
+    package var topicCounts: SubscriptionCounts { execution.pubSub.subscriptions.topicCounts }
 }

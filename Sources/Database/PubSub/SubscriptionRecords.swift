@@ -13,28 +13,28 @@ struct SubscriptionRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.subscriptions = SubscriptionIndex(seed: execution.seed)
+        execution.pubSub.clearSubscriptions()
         execution.forEachRecord(kind) { key, _, _ in
             var reader = ByteReader(key)
             guard let code = reader.integer(UInt8.self), let kind = TopicKind(rawValue: code),
                 let client = ClientReference(&reader),
                 let name = reader.bytes(reader.remaining)
             else { unreachable("a stored subscription can be decoded") }
-            _ = execution.subscriptions.add(kind, name, client)
+            _ = execution.pubSub.subscriptions.add(kind, name, client)
         }
     }
 
     /// Ends the client's subscriptions, stores its position and forgets its name.
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
-        execution.namedSubscribers.clientGone(client, after: sequence, execution)
+        execution.indexes.namedSubscribers.clientGone(client, after: sequence, execution)
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
-        execution.namedSubscribers.clientsGone(of: owner, before: incarnation, execution)
+        execution.indexes.namedSubscribers.clientsGone(of: owner, before: incarnation, execution)
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
-        execution.subscriptions.subscribers.hasClients(of: owner, before: incarnation)
+        execution.pubSub.subscriptions.subscribers.hasClients(of: owner, before: incarnation)
     }
 }
 
@@ -47,6 +47,6 @@ struct VolatileChannelRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.volatilePatterns = execution.record(kind, .empty).map(Execution.patterns) ?? []
+        execution.configuration.setVolatilePatterns(execution.record(kind, .empty).map(Execution.patterns) ?? [])
     }
 }

@@ -23,18 +23,18 @@ extension Execution {
             return
                 "ERR volatile-channels has at most \(Execution.volatilePatternsMax) patterns and \(Execution.volatileBytesMax) bytes"
         }
-        volatilePatterns = patterns
+        configuration.setVolatilePatterns(patterns)
         if patterns.isEmpty { removeRecord(.volatileChannels, .empty) } else { setSystemKey(.volatileChannels, .empty, text) }
         return nil
     }
 
     func isVolatile(_ channel: ByteView) -> Bool {
-        volatilePatterns.contains { $0.withView { globMatch($0, channel) } }
+        configuration.volatilePatterns.contains { $0.withView { globMatch($0, channel) } }
     }
 }
 
 extension StateMachine {
-    package var hasVolatileChannels: Bool { !execution.volatilePatterns.isEmpty }
+    package var hasVolatileChannels: Bool { !execution.configuration.volatilePatterns.isEmpty }
 
     /// Whether a channel's messages bypass the log.
     package func isVolatile(_ channel: ByteView) -> Bool { execution.isVolatile(channel) }
@@ -42,7 +42,7 @@ extension StateMachine {
     /// Delivers a volatile message to this node's subscribers; returns the number of receivers in the whole cluster.
     package func publishVolatile(_ channel: ByteView, _ message: ByteView, isShard: Bool) -> Int {
         check(open == nil || isSuspended, "a volatile message is published between entries, or while one is suspended")
-        return execution.subscriptions.count == 0 ? 0 : execution.deliver(channel, message, isShard: isShard)
+        return execution.pubSub.subscriptions.count == 0 ? 0 : execution.deliver(channel, message, isShard: isShard)
     }
 }
 
@@ -52,10 +52,10 @@ extension StateMachine {
     package func tell(_ client: ClientReference, _ channel: StaticString, _ message: ByteView) {
         check(open == nil || isSuspended, "a local message is sent between entries, or while one is suspended")
         let (channel, deliveries) = (ByteView(channel), execution.deliveries)
-        if execution.subscriptions.find(.channel, channel)?.has(client) == true {
+        if execution.pubSub.subscriptions.find(.channel, channel)?.has(client) == true {
             deliveries.send(to: client) { $0.message("message", channel, message) }
         }
-        for topic in execution.subscriptions.patterns where topic.has(client) {
+        for topic in execution.pubSub.subscriptions.patterns where topic.has(client) {
             topic.name.withView { pattern in
                 if globMatch(pattern, channel) {
                     deliveries.send(to: client) { $0.message("pmessage", pattern, channel, message) }

@@ -68,7 +68,7 @@ package struct ScriptCache {
 
 extension Execution {
     /// Whether a script called the running command.
-    package var isInScript: Bool { scriptRunner?.callsCommands ?? false }
+    package var isInScript: Bool { scripting.runner?.callsCommands ?? false }
 
     /// The source of a cached script.
     package func script(_ hash: [UInt8]) -> ByteView? { scriptRecord(hash)?.dropFirst(ScriptCache.headBytes) }
@@ -91,7 +91,7 @@ extension Execution {
         let known = scriptRecord(hash)
         if let known, !isLoaded || known[0] == 1 { return nil }
         // Only loaded scripts count here: those cached by EVAL are evicted below.
-        if isLoaded && scripts.loadedByteCount + source.count > ScriptCache.bytesMax {
+        if isLoaded && scripting.cache.loadedByteCount + source.count > ScriptCache.bytesMax {
             return
                 "ERR the scripts would have more than \(ScriptCache.bytesMax) bytes, which is the limit; SCRIPT FLUSH forgets them"
         }
@@ -102,11 +102,11 @@ extension Execution {
         value.append(byte: isLoaded ? 1 : 0)
         value.append(integer: changes + 1)
         value.append(source)
-        scripts.add(changes + 1, hash, bytes: source.count, isLoaded: isLoaded)
+        scripting.cache.add(changes + 1, hash, bytes: source.count, isLoaded: isLoaded)
         scriptKey(hash).withView { setSystemKey(.script, $0, value.view) }
-        while scripts.evaluatedCount > ScriptCache.evaluatedMax || scripts.byteCount > ScriptCache.bytesMax {
-            guard let oldest = scripts.evaluated.first else { break }
-            scripts.dropOldest()
+        while scripting.cache.evaluatedCount > ScriptCache.evaluatedMax || scripting.cache.byteCount > ScriptCache.bytesMax {
+            guard let oldest = scripting.cache.evaluated.first else { break }
+            scripting.cache.dropOldest()
             guard let known = scriptRecord(oldest.hash) else { continue }
             if known[0] == 0 && known.integer(at: 1, as: UInt64.self) == oldest.sequence { forgetScript(oldest.hash) }
         }
@@ -115,9 +115,9 @@ extension Execution {
 
     private func forgetScript(_ hash: [UInt8]) {
         guard let known = scriptRecord(hash) else { unreachable("a script to remove is in the cache") }
-        scripts.removed(bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
+        scripting.cache.removed(bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
-        scriptRunner?.forget(hash)
+        scripting.runner?.forget(hash)
     }
 
     /// Empties the script cache.
@@ -128,15 +128,15 @@ extension Execution {
         }
         all = all.ordered { $0.lexicographicallyPrecedes($1) }
         for hash in all { forgetScript(hash) }
-        scripts.dropAll()
+        scripting.cache.dropAll()
     }
 
     /// Rebuilds the counters and the eviction order after a state was loaded.
     func indexScripts() {
-        scripts = ScriptCache()
+        scripting.cache = ScriptCache()
         var found: [(sequence: UInt64, hash: [UInt8], bytes: Int, isLoaded: Bool)] = []
         forEachRecord(.script) { key, value, _ in
-            if key[0] != UInt8(ascii: "s") { return scripts.libraryCame(bytes: value.count) }
+            if key[0] != UInt8(ascii: "s") { return scripting.cache.libraryCame(bytes: value.count) }
             found.append(
                 (
                     value.integer(at: 1, as: UInt64.self), key.dropFirst(1).array, value.count - ScriptCache.headBytes,
@@ -144,6 +144,6 @@ extension Execution {
                 ))
         }
         found = found.ordered { $0.sequence < $1.sequence }
-        for one in found { scripts.add(one.sequence, one.hash, bytes: one.bytes, isLoaded: one.isLoaded) }
+        for one in found { scripting.cache.add(one.sequence, one.hash, bytes: one.bytes, isLoaded: one.isLoaded) }
     }
 }

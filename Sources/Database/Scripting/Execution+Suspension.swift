@@ -29,12 +29,12 @@ package struct ScriptLimits: Equatable {
 // caller must check `isSuspended` and register its remaining work with `whenOver`.
 extension Execution {
     /// Registers a continuation that runs when the suspended script finishes, after those registered earlier.
-    package func whenOver(_ rest: @escaping () -> Void) { suspension.append(rest) }
+    package func whenOver(_ rest: @escaping () -> Void) { scripting.suspension.append(rest) }
 
     /// Runs the rest of a command now or, if compiling used up the time slice, in the next slice. In that case the command is
     /// suspended with no script running.
     package func withinSlice(_ rest: @escaping () -> Void) {
-        if scriptSlice > 0 { return rest() }
+        if scripting.slice > 0 { return rest() }
         suspend()
         whenOver(rest)
     }
@@ -44,7 +44,7 @@ extension Execution {
         _ elements: ArraySlice<Element>, _ step: @escaping (Element) -> Void, then rest: @escaping () -> Void
     ) {
         var left = elements
-        while scriptSlice > 0, let next = left.popFirst() { step(next) }
+        while scripting.slice > 0, let next = left.popFirst() { step(next) }
         withinSlice(left.isEmpty ? rest : { [unowned self, left] in inSlices(left, step, then: rest) })
     }
 
@@ -52,27 +52,27 @@ extension Execution {
     ///
     /// - Parameter willReply: called before the script replies, if it finishes.
     func goOn(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { unreachable("only a suspended script is resumed") }
-        suspension.resume()
-        scriptMeter.willWork?()
-        if scriptRunner.isRunning { scriptRunner.goOn(self, willReply) } else { willReply() }
+        guard isSuspended, let runner = scripting.runner else { unreachable("only a suspended script is resumed") }
+        scripting.suspension.resume()
+        scripting.meter.willWork?()
+        if runner.isRunning { runner.goOn(self, willReply) } else { willReply() }
         if !isSuspended { carryOutRest() }
     }
 
     /// Aborts the suspended script with an error and runs the continuations.
     func endSuspended(_ willReply: () -> Void) {
-        guard isSuspended, let scriptRunner else { unreachable("only a suspended script is aborted") }
-        suspension.resume()
-        scriptRunner.endForUser(self, willReply)
+        guard isSuspended, let runner = scripting.runner else { unreachable("only a suspended script is aborted") }
+        scripting.suspension.resume()
+        runner.endForUser(self, willReply)
         carryOutRest()
     }
 
     private func carryOutRest() {
-        let rest: [Suspension.Continuation] = suspension.takeContinuations()
+        let rest: [Suspension.Continuation] = scripting.suspension.takeContinuations()
         for (index, next) in rest.enumerated() {
             next()
             if !isSuspended { continue }
-            for later in rest[(index + 1)...] { suspension.append(later) }
+            for later in rest[(index + 1)...] { scripting.suspension.append(later) }
             return
         }
     }
@@ -80,7 +80,7 @@ extension Execution {
     /// Discards the suspended script and its continuations. The state is unusable afterwards.
     func dropSuspended() {
         if !isSuspended { return }
-        if let scriptRunner, scriptRunner.isRunning { scriptRunner.drop() }
-        suspension = Suspension()
+        if let runner = scripting.runner, runner.isRunning { runner.drop() }
+        scripting.suspension = Suspension()
     }
 }

@@ -102,34 +102,34 @@ extension StateMachine {
     /// node.
     package func awaitOrders(afterEach stretch: Int) {
         check(stretch > 0 && !isSuspended, "the quota is positive, and is set while no script is suspended")
-        execution.scriptOrders.stretch = stretch
+        execution.scripting.orders.stretch = stretch
     }
 
     /// Lets scripts run up to their limit, when no more decisions will come.
-    package func dispenseWithOrders() { execution.scriptOrders.dispense() }
+    package func dispenseWithOrders() { execution.scripting.orders.dispense() }
 
     /// Whether the running script is paused until a decision arrives.
-    package var awaitsOrder: Bool { isSuspended && open != nil && execution.scriptOrders.isAwaited }
+    package var awaitsOrder: Bool { isSuspended && open != nil && execution.scripting.orders.isAwaited }
 
     /// Whether a decision killed this script. Only recent scripts are remembered.
-    package func hasEnded(_ script: ScriptInLog) -> Bool { execution.scriptOrders.ended.contains(script) }
+    package func hasEnded(_ script: ScriptInLog) -> Bool { execution.scripting.orders.ended.contains(script) }
 
     /// The suspended script, if it is in the log.
     package var scriptInLog: ScriptInLog? {
         guard isScriptSuspended, let open else { return nil }
-        return ScriptInLog(entry: open.index, number: execution.scriptOrders.script)
+        return ScriptInLog(entry: open.index, number: execution.scripting.orders.script)
     }
 
     /// Whether the running script is subject to decisions.
-    package var scriptTakesOrders: Bool { execution.scriptOrders.allowed < .max }
+    package var scriptTakesOrders: Bool { execution.scripting.orders.allowed < .max }
 
     /// Whether the suspended script has called a command that may write.
-    package var scriptHasWritten: Bool { execution.scriptRunner?.hasWritten ?? false }
+    package var scriptHasWritten: Bool { execution.scripting.runner?.hasWritten ?? false }
 
     /// The number of quotas to grant the running script so that it need not pause; nil if it has enough for now.
     package var quotasWanted: UInt64? {
-        let orders = execution.scriptOrders
-        guard scriptInLog != nil, let stretch = orders.stretch, let instructions = execution.scriptRunner?.instructions,
+        let orders = execution.scripting.orders
+        guard scriptInLog != nil, let stretch = orders.stretch, let instructions = execution.scripting.runner?.instructions,
             orders.allowed < instructions.limit, instructions.used > orders.allowed - stretch / 2
         else { return nil }
         // A single step of the script may use up several quotas.
@@ -138,8 +138,8 @@ extension StateMachine {
 
     /// The last entry that was searched for decisions for the current entry.
     package var ordersHeardThrough: LogIndex {
-        get { execution.scriptOrders.heardThrough }
-        set { execution.scriptOrders.heardThrough = newValue }
+        get { execution.scripting.orders.heardThrough }
+        set { execution.scripting.orders.heardThrough = newValue }
     }
 
     /// Searches a later entry for decisions about the current entry. Pass later entries in log order, each once.
@@ -166,6 +166,6 @@ extension StateMachine {
         else { return }
         let numbers = (1..<words.count).map { words[$0].integer(at: 0, as: UInt64.self) }
         if numbers[0] != entry.rawValue { return }
-        execution.scriptOrders.hear(notice == .scriptEnds ? .end : .goOn(numbers[2]), to: numbers[1])
+        execution.scripting.orders.hear(notice == .scriptEnds ? .end : .goOn(numbers[2]), to: numbers[1])
     }
 }

@@ -44,10 +44,10 @@ package protocol ScriptRunner: AnyObject {
 extension Execution {
     /// Returns the runner before possibly slow work. It is created on first use, so a store without scripts never has one.
     package func runnerForWork() -> any ScriptRunner {
-        scriptMeter.willWork?()
-        if let scriptRunner { return scriptRunner }
+        scripting.meter.willWork?()
+        if let runner = scripting.runner { return runner }
         let made = table.makeScriptRunner(self)
-        scriptRunner = made
+        scripting.setRunner(made)
         return made
     }
 }

@@ -49,7 +49,7 @@ extension StateMachine {
         switch command.kind {
         case .evalSHA:
             if word.count != SHA1.byteCount * 2 { return nil }
-            if let flags = execution.scriptRunner?.flags(ofCalled: word) { return flags }
+            if let flags = execution.scripting.runner?.flags(ofCalled: word) { return flags }
             return SHA1.hash(digits: word).flatMap { execution.script($0) }.map(flags)
         case .functionCall: return execution.runnerForWork().flags(ofFunction: word)
         default: return flags(of: word)
@@ -76,18 +76,18 @@ extension StateMachine {
 
     /// Loads the function libraries of a loaded state. This can't be suspended, so a node does it before it may become leader.
     package func loadLibraries() {
-        if execution.scripts.libraryCount > 0 { _ = execution.runnerForWork().loadFunctions() }
+        if execution.scripting.cache.libraryCount > 0 { _ = execution.runnerForWork().loadFunctions() }
     }
 
     /// Whether a script is suspended, and not just a command that has compiled something.
-    package var isScriptSuspended: Bool { isSuspended && execution.scriptRunner?.isRunning == true }
+    package var isScriptSuspended: Bool { isSuspended && execution.scripting.runner?.isRunning == true }
 
     /// The INFO fields for scripts and functions.
     package var scriptFigures: (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int) {
-        let shelf = execution.scripts
+        let shelf = execution.scripting.cache
         let functions = shelf.libraryCount == 0 ? 0 : execution.runnerForWork().loadFunctions()
         return (
-            shelf.count, shelf.byteCount + shelf.libraryByteCount, execution.scriptRunner?.bytesUsed ?? 0,
+            shelf.count, shelf.byteCount + shelf.libraryByteCount, execution.scripting.runner?.bytesUsed ?? 0,
             shelf.libraryCount, functions
         )
     }

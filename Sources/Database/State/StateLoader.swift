@@ -201,8 +201,8 @@ package final class StateLoader {
         made.time = WallTime(microseconds: try reader.integer(Int64.self))
         made.appliedIndex = LogIndex(try reader.integer(UInt64.self))
         made.appliedTerm = Term(try reader.integer(UInt64.self))
-        made.execution.changes = try reader.integer(UInt64.self)
-        made.execution.removesExpiredKeys = try reader.byte() != 0
+        made.execution.changeTracker.restore(count: try reader.integer(UInt64.self))
+        made.execution.configuration.setActiveExpiry(try reader.byte() != 0)
         let numbers = [made.appliedIndex.rawValue, made.appliedTerm.rawValue, made.execution.changes]
         if made.time.microseconds < 0 || max(UInt64(made.time.microseconds), numbers.max() ?? 0) >= StateLoader.countEnd {
             throw .bad("the header's time, index, term or change count is out of range")

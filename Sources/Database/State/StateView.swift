@@ -88,7 +88,7 @@ package final class StateView {
         let execution = machine.execution
         (appliedIndex, appliedTerm, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
         (version, seed) = (execution.changes, machine.seed)
-        (records, lazyFreeQueue) = (execution.records, execution.lazyFreeQueue)
+        (records, lazyFreeQueue) = (execution.services.openViews, execution.lazyFreeQueue)
         head = machine.headDigest
         partials = RingBuffer()
         for partial in machine.pieces.partials { partials.append(partial) }

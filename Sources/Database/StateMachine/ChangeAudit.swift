@@ -26,9 +26,8 @@ package final class ChangeAudit {
     /// Describes an unreported change since the last call for this machine; nil if there is none. Pass the same `databases` in
     /// every call.
     package static func untold(_ machine: StateMachine, in databases: [Int]) -> String? {
-        let audit = machine.execution.audit ?? ChangeAudit(databases)
-        machine.execution.audit = audit
-        machine.execution.observers.insert(.audit)
+        let audit = machine.execution.changeTracker.audit ?? ChangeAudit(databases)
+        machine.execution.changeTracker.attach(audit)
         defer { audit.told.clear() }
         return audit.databases.indices.compactMap { audit.look($0, machine.execution) }.first
     }

@@ -92,6 +92,15 @@ extension Execution {
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
             memory: memory, budget: budget)
     }
+
+    /// Changes the parameters, with all that follows from a change. Only the leader's internal commands set the memory budget.
+    package func setParameters(_ values: ClusterParameter.Values) {
+        if access.parameters != values.access { deliveries.accessChanged() }
+        access.parameters = values.access
+        configuration.setLimits(values)
+        setHistoryLimits(values.history)
+        setMemoryParameters(values.memory)
+    }
 }
 
 extension StateMachine {
@@ -101,9 +110,11 @@ extension StateMachine {
         return Array(name.utf8).withView { name in
             if name.equalsIgnoringCase(ClusterParameter.notification.name) { return values.notified.text }
             if name.equalsIgnoringCase(Execution.volatileChannelsParameter) {
-                return execution.volatilePatterns.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
+                return execution.configuration.volatilePatterns.map { String(decoding: $0, as: UTF8.self) }.joined(separator: " ")
             }
-            if name.equalsIgnoringCase(SentinelNames.parameter) { return execution.sentinelNames.joined(separator: " ") }
+            if name.equalsIgnoringCase(SentinelNames.parameter) {
+                return execution.configuration.sentinelNames.joined(separator: " ")
+            }
             return ClusterParameter.named(name).map { $0.text($0.path(&values, nil)) }
         }
     }
@@ -120,7 +131,7 @@ extension StateMachine {
         if execution.clusterVersion != .first {
             recorded.append((StateMachine.versionParameter, Int(execution.clusterVersion.rawValue)))
         }
-        if let next = execution.clock.recordedValue(at: time) { recorded.append((CommandClock.recordedName, next)) }
+        if let next = execution.origin.clock.recordedValue(at: time) { recorded.append((CommandClock.recordedName, next)) }
         return recorded
     }
 
@@ -154,7 +165,9 @@ extension StateMachine {
                 setVersion(ClusterVersion(rawValue: number))
                 continue
             }
-            if name.equals(ByteView(CommandClock.recordedName)), execution.clock.raise(to: UInt64(bitPattern: value)) { continue }
+            if name.equals(ByteView(CommandClock.recordedName)), execution.origin.clock.raise(to: UInt64(bitPattern: value)) {
+                continue
+            }
             guard let parameter = ClusterParameter.named(name), parameter.range.contains(value) else {
                 throw .bad("a parameter is unknown, or its value is out of range")
             }
@@ -163,9 +176,10 @@ extension StateMachine {
         if !KeyspaceEventKinds.known.isSuperset(of: values.notified) {
             throw .bad("a parameter is unknown, or its value is out of range")
         }
-        (execution.limits, execution.historyLimits) = (values.collections, values.history)
-        (execution.scriptLimits, execution.notified) = (values.scripts, values.notified)
+        execution.configuration.setLimits(values)
+        execution.configuration.setHistory(values.history)
         execution.access.parameters = values.access
-        (execution.memory, execution.budget) = (values.memory, values.budget)
+        execution.configuration.setMemory(values.memory, usage: execution.usage)
+        execution.budget = values.budget
     }
 }

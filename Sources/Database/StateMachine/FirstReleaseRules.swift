@@ -54,7 +54,7 @@ package enum FirstReleaseRules {
 
 extension Execution {
     /// Whether the running command comes from a log entry of release 85dbb67 (`FirstReleaseRules`).
-    package var isFirstReleaseEntry: Bool { !isRead && entryFormat <= FirstReleaseRules.entryFormat }
+    package var isFirstReleaseEntry: Bool { !isRead && origin.entryFormat <= FirstReleaseRules.entryFormat }
 
     /// The counter that XGROUP CREATE and SETID store for ENTRIESREAD. Release 85dbb67 didn't cap it.
     package func entriesRead(_ claimed: Int64, of stream: StreamValue) -> Int64 {

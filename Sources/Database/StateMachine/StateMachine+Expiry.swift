@@ -28,8 +28,8 @@ extension StateMachine {
     /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 excludes user keys, but system keys still expire.
     private var soonest: (deadline: Int64, keyspace: Keyspace)? {
         var soonest: (deadline: Int64, keyspace: Keyspace)?
-        for keyspace in execution.keyspaces[(execution.removesExpiredKeys ? 0 : Execution.databases)...] where keyspace.count > 0
-        {
+        for keyspace in execution.keyspaces[(execution.configuration.removesExpiredKeys ? 0 : Execution.databases)...]
+        where keyspace.count > 0 {
             guard let deadline = keyspace.nextDeadline else { continue }
             if let known = soonest, known.deadline <= deadline { continue }
             soonest = (deadline, keyspace)

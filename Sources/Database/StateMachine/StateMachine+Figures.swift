@@ -15,7 +15,7 @@ extension StateMachine {
 
     /// Estimated memory of the data in bytes, including hash tables and the lazy-free queue.
     package var usedMemory: Int {
-        let held = execution.lazyFreeQueue.pendingBytes + execution.records.heldBytes + pieces.memoryBytes
+        let held = execution.lazyFreeQueue.pendingBytes + execution.services.openViews.heldBytes + pieces.memoryBytes
         return execution.keyspaces.reduce(held) { $0 + $1.memoryBytes }
     }
 
@@ -35,7 +35,7 @@ extension StateMachine {
     /// Checks that tables, heaps and counters are consistent. Slow; for tests.
     package func checkAccounts() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
-        execution.watches.checkInvariants()
+        execution.indexes.watches.checkInvariants()
     }
 
     /// Whether this node has a partly applied large command.
@@ -51,7 +51,7 @@ extension StateMachine {
         digest.append(appliedTerm.rawValue)
         digest.append(execution.changes)
         for parameter in recordedParameters { digest.append(UInt64(bitPattern: Int64(parameter.value))) }
-        digest.append(execution.removesExpiredKeys ? 1 : 0)
+        digest.append(execution.configuration.removesExpiredKeys ? 1 : 0)
         return digest
     }
 

@@ -6,7 +6,7 @@ extension StateMachine {
     package static let recordsMax = OpenViews.recordsMax
 
     /// The number of open views.
-    package var openViews: Int { execution.records.count }
+    package var openViews: Int { execution.services.openViews.count }
 
     /// Opens a view of the current state in constant time. Call it between log entries. Returns nil if `recordsMax` views are
     /// open.
@@ -55,7 +55,7 @@ extension StateView {
         output.append(integer: machine.appliedIndex.rawValue)
         output.append(integer: machine.appliedTerm.rawValue)
         output.append(integer: machine.execution.changes)
-        output.append(byte: machine.execution.removesExpiredKeys ? 1 : 0)
+        output.append(byte: machine.execution.configuration.removesExpiredKeys ? 1 : 0)
         machine.encodeParameters(into: output)
         machine.sessions.encode(into: output)
         machine.pieces.encode(into: output)

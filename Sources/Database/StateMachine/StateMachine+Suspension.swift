@@ -9,8 +9,8 @@ extension StateMachine {
 
     /// The instruction quota that all scripts share until it is set again.
     package var scriptSlice: Int {
-        get { execution.scriptSlice }
-        set { execution.scriptSlice = newValue }
+        get { execution.scripting.slice }
+        set { execution.scripting.slice = newValue }
     }
 
     /// Resumes the suspended log item.
@@ -37,14 +37,14 @@ extension StateMachine {
 
     /// The suspended function's name or script's hash, and the arguments of the logged command that runs it.
     package var runningScript: (name: [UInt8], isFunction: Bool, words: [[UInt8]])? {
-        guard isSuspended, let engine = execution.scriptRunner, let name = engine.nameAtWork else { return nil }
+        guard isSuspended, let engine = execution.scripting.runner, let name = engine.nameAtWork else { return nil }
         if execution.isRead { return (name, engine.isFunctionRunning, []) }
         let words = execution.arguments
         return (name, engine.isFunctionRunning, (0..<words.count).map { words[$0].array })
     }
 
     /// How many scripts and functions this node has run.
-    package var scriptsBegun: UInt64 { execution.scriptRunner?.runCount ?? 0 }
+    package var scriptsBegun: UInt64 { execution.scripting.runner?.runCount ?? 0 }
 
     /// Drops the `TransactionHost` of the suspended transaction, after its client has disconnected.
     package func forgetHost() { host = nil }

@@ -114,12 +114,8 @@ package final class StateMachine {
             unreachable("a committed payload has a header of a known version")
         }
         time = max(time, header.time)
-        execution.now = time
-        execution.observedTime = time
-        execution.isRead = false
-        execution.entryIndex = index
-        execution.entryFormat = payload[0]
-        execution.scriptOrders.entryBegins(index)
+        execution.origin.beginEntry(index, format: payload[0], time: time)
+        execution.scripting.orders.entryBegins(index)
         execution.random = RandomGenerator(seed: header.seed)
         var reader = ByteReader(payload)
         reader.offset = CommandBatch.payloadHeaderBytes
@@ -137,7 +133,7 @@ package final class StateMachine {
         let found: Item? = StateMachine.advance(&open!, arguments, &sessions, &pieces, &execution.statistics, &runsBegun)
         if !runsBegun.isEmpty { forgetEarlierRuns() }
         guard let found else { return false }
-        execution.item = found
+        execution.origin.setItem(found)
         sessions.applied(found.owner, upTo: found.number)
         resolved = found.kind == .command ? table.command(for: arguments.views) : nil
         if resolved == nil { failedResolution = found.kind == .command ? table.resolve(arguments) : .unknownCommand }
@@ -309,18 +305,15 @@ package final class StateMachine {
     ///   - random: a seed for commands that choose at random.
     ///   - user: the `User.id` whose permissions apply.
     ///   - connection: identifies the client in `Deliveries.denials`.
+    ///   - notesUse: whether the read counts as an access to its keys; false under CLIENT NO-TOUCH.
     package func read(
         _ command: Command, arguments: Arguments, database: Int, readTime: WallTime, random: UInt64, reply: ReplyWriter,
-        user: UInt64 = 0, connection: UInt64 = 0
+        user: UInt64 = 0, connection: UInt64 = 0, notesUse: Bool = true
     ) {
         check(open == nil && !execution.isSuspended, "no read runs while an entry is being applied")
         check(command.scope(of: arguments) == .read || command.runsScript, "only read commands and scripts run as reads")
-        execution.now = time
-        execution.observedTime = max(time, readTime)
+        execution.origin.beginRead(logTime: time, readTime: readTime, user: user, connection: connection, notesUse: notesUse)
         execution.random = RandomGenerator(seed: random)
-        execution.isRead = true
-        execution.item.user = user
-        execution.item.connection = connection
         if !execution.notified.isEmpty { execution.events.removeAll() }
         execution.blocking.mayBlock = false
         run(Unmanaged.passUnretained(command), arguments: arguments, database: database, reply: reply)

@@ -86,7 +86,7 @@ extension StateMachine {
         case .nodeUnheard where numbers.count == 3:
             nodeUnheard(NodeID(UInt32(truncatingIfNeeded: numbers[0])), Incarnation(numbers[1]), after: numbers[2])
         case .listenersReached where numbers.count == 1:
-            execution.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
+            execution.indexes.namedSubscribers.nodeDelivered(item.owner, item.incarnation, numbers[0], execution)
         case .handedOver: for number in numbers { execution.confirmHandover(number, by: item.owner, item.incarnation) }
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .claim where numbers.count == 2:
@@ -98,7 +98,7 @@ extension StateMachine {
         case .keepsCopies where numbers.count == 1: execution.deliveries.note(item.owner, keepsCopies: numbers[0] != 0)
         case .nodeBack:
             execution.setAbsent(item.owner, false)
-            execution.namedSubscribers.nodeReachable(item.owner, execution)
+            execution.indexes.namedSubscribers.nodeReachable(item.owner, execution)
         case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
             runsOver(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
@@ -107,7 +107,7 @@ extension StateMachine {
             execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
         case .memoryBudget: takeMemoryBudget(numbers)
         case .runEnds: runsOver(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
-        case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.clock.raise(to: numbers[0]) }
+        case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`hearOrders`).
         case .scriptGoesOn, .scriptEnds: return
         // The node compares digests, outside of the state that they describe.
@@ -129,13 +129,13 @@ extension StateMachine {
         guard arguments.count == 3, arguments[1].count == 8 else { return }
         let connection = arguments[1].integer(at: 0, as: UInt64.self)
         let (owner, incarnation) = (execution.item.owner, execution.item.incarnation)
-        execution.namedSubscribers.setName(
+        execution.indexes.namedSubscribers.setName(
             arguments[2], of: ClientReference(owner: owner, incarnation: incarnation, connection: connection), execution)
     }
 
     private func nodeUnheard(_ node: NodeID, _ incarnation: Incarnation, after sequence: UInt64) {
         if sessions[node]?.incarnation == incarnation {
-            execution.namedSubscribers.nodeUnreachable(node, incarnation, after: sequence, execution)
+            execution.indexes.namedSubscribers.nodeUnreachable(node, incarnation, after: sequence, execution)
         }
     }
 }

@@ -28,7 +28,7 @@ extension Execution {
         } else {
             setSystemKey(.sentinelNames, .empty, text)
         }
-        sentinelNames = names
+        configuration.setSentinelNames(names)
     }
 }
 
@@ -41,11 +41,12 @@ struct SentinelNameRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.sentinelNames = execution.record(kind, .empty).flatMap(SentinelNames.names) ?? SentinelNames.first
+        execution.configuration.setSentinelNames(
+            execution.record(kind, .empty).flatMap(SentinelNames.names) ?? SentinelNames.first)
     }
 }
 
 extension StateMachine {
     /// The master names under which Sentinel clients find the cluster.
-    package var sentinelNames: [String] { execution.sentinelNames }
+    package var sentinelNames: [String] { execution.configuration.sentinelNames }
 }

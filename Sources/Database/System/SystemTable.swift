@@ -138,7 +138,7 @@ extension Execution {
     func systemRecordExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system key has a known kind") }
-        changes += 1
+        changeTracker.countChange()
         let removed = system.remove(entry.key)
         check(removed, "only an existing system key expires")
         key.withView { SystemTables.of(kind).expired($0.dropFirst(1), bytes: bytes, self) }

@@ -36,13 +36,14 @@ extension StateMachine {
     /// Applies an entry that raises the cluster version.
     func raiseVersion(to number: UInt64) {
         guard let number = UInt8(exactly: number), number > clusterVersion.rawValue else { return }
-        if clusterVersion < .third && number >= ClusterVersion.third.rawValue { execution.scriptLimits.raiseDefault() }
+        if clusterVersion < .third && number >= ClusterVersion.third.rawValue {
+            execution.configuration.raiseDefaultScriptLimit()
+        }
         setVersion(ClusterVersion(rawValue: number))
     }
 
     func setVersion(_ version: ClusterVersion) {
-        execution.clusterVersion = version
-        table = table.at(version)
-        execution.table = table
+        execution.configuration.setVersion(version)
+        table = execution.table
     }
 }

@@ -121,7 +121,7 @@ extension Execution {
 
     /// Replies for an id that was already used. Returns false if the id is new, or if the same command is still blocked.
     func repeatReply(of once: OnceID, _ reply: ReplyWriter) -> Bool {
-        guard let known = onceReplies.find(once, self) else {
+        guard let known = indexes.onceReplies.find(once, self) else {
             guard let digest = waiters.digestWaiting(with: once.id, user: scope(of: once)), digest != once.digest else {
                 return false
             }
@@ -144,11 +144,11 @@ extension Execution {
     }
 
     /// Stores that a transaction was aborted by WATCH, so that a retry without watches gets the same answer.
-    func rememberLostWatch(_ once: OnceID) { onceReplies.remember(once, .empty, as: .lostWatch, self) }
+    func rememberLostWatch(_ once: OnceID) { indexes.onceReplies.remember(once, .empty, as: .lostWatch, self) }
 
     /// Whether an id may be reused: its transaction was aborted by WATCH, and the retry has new watches or different commands.
     func mayTryAgain(_ once: OnceID, watches: Bool) -> Bool {
-        guard let known = onceReplies.find(once, self), known.count >= Execution.onceHeadBytes,
+        guard let known = indexes.onceReplies.find(once, self), known.count >= Execution.onceHeadBytes,
             known[Execution.onceHeadBytes - 1] == OnceForm.lostWatch.rawValue
         else { return false }
         return watches || Execution.commandDigest(in: known) != once.digest
@@ -164,6 +164,7 @@ extension Execution {
     /// Stores the captured reply under the id.
     private func rememberCaptured(_ once: OnceID) {
         let reply: ByteView = onceCapture.reply
-        onceReplies.remember(once, reply, as: reply.count <= Execution.onceReplyBytesMax ? onceCapture.form : .tooLong, self)
+        indexes.onceReplies.remember(
+            once, reply, as: reply.count <= Execution.onceReplyBytesMax ? onceCapture.form : .tooLong, self)
     }
 }

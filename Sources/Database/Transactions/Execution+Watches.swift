@@ -16,18 +16,18 @@ extension Execution {
     package func watchArguments() {
         if item.kind == .transaction { return reply.error("ERR WATCH inside MULTI is not allowed") }
         let client = item.client
-        let watcher = watches.watcher(client)
+        let watcher = indexes.watches.watcher(client)
         // The transaction will abort anyway.
         if watcher?.isBroken ?? false { return reply.ok() }
         var bytes = 0
         for index in 1..<arguments.count { bytes += arguments[index].count }
         if let objection = objection(toWatching: arguments.count - 1, bytes: bytes, watcher) {
             // The keys are not watched, so the transaction that depends on them must abort.
-            if let watcher { watches.break(watcher) }
+            if let watcher { indexes.watches.break(watcher) }
             return reply.error(text: objection)
         }
         for index in 1..<arguments.count { watch(arguments[index], client) }
-        observers.insert(.watches)
+        changeTracker.set(.watches, isActive: true)
         reply.ok()
     }
 
@@ -35,7 +35,7 @@ extension Execution {
         if (watcher?.keys.count ?? 0) + keys > Execution.watchedKeysMax {
             return "ERR a connection can watch \(Execution.watchedKeysMax) keys at most; none was added"
         }
-        if watches.byteCount + bytes > Execution.watchedBytesMax {
+        if indexes.watches.byteCount + bytes > Execution.watchedBytesMax {
             return "ERR the names of all watched keys may have \(Execution.watchedBytesMax) bytes at most; none was added"
         }
         return nil
@@ -50,7 +50,7 @@ extension Execution {
         value.append(byte: entry == nil ? 0 : 1)
         value.append(integer: Int64(fields))
         setSystemKey(.watch, recordKey, value.view)
-        watches.add(
+        indexes.watches.add(
             WatchTable.Key(
                 database: database, name: name.array, wasAlive: entry != nil, fields: fields),
             of: client)
@@ -69,15 +69,15 @@ extension Execution {
     /// Removes a client's watches. Returns true if no watched key has changed, or if it had no watches.
     @discardableResult
     package func stopWatching(_ client: ClientReference) -> Bool {
-        guard let watcher = watches.watcher(client) else { return true }
+        guard let watcher = indexes.watches.watcher(client) else { return true }
         let isIntact = !watcher.isBroken && watcher.keys.allSatisfy(isAsItWas)
         if watcher.isBroken && watcher.keys.isEmpty {
             removeRecord(.watch, systemKeys.client(client))
         } else {
             forgetRecords(watcher)
         }
-        watches.remove(watcher)
-        if watches.isEmpty { observers.remove(.watches) }
+        indexes.watches.remove(watcher)
+        if indexes.watches.isEmpty { changeTracker.set(.watches, isActive: false) }
         return isIntact
     }
 
@@ -102,7 +102,7 @@ extension Execution {
 
     /// Notes that a key was changed or created, or is about to be deleted.
     func breakWatches(_ name: ByteView, _ database: Int) {
-        watches.changed(name, database) { key in
+        indexes.watches.changed(name, database) { key in
             // Deleting a key that had already expired at WATCH, or swapping in an expired one with SWAPDB, is not a change.
             if key.wasAlive { return true }
             guard let entry = keyspaces[database].find(name) else { return true }
@@ -112,7 +112,7 @@ extension Execution {
 
     /// Notes that a database is about to be flushed, or swapped with `other`.
     func breakWatches(ofAll database: Int, replacedBy other: Int? = nil) {
-        watches.changedAny { key in
+        indexes.watches.changedAny { key in
             if key.database != database { return false }
             return key.name.withView { name in
                 if key.wasAlive || isThere(name, database) { return true }
@@ -127,11 +127,11 @@ extension Execution {
 
     /// At the end of an item, stores which watches it broke.
     func settleWatches() {
-        let broken = watches.takeBroken()
+        let broken = indexes.watches.takeBroken()
         if broken.isEmpty { return }
         for watcher in broken {
             forgetRecords(watcher)
-            watches.forgetKeys(watcher)
+            indexes.watches.forgetKeys(watcher)
             setSystemKey(.watch, systemKeys.client(watcher.client), ByteView("!"))
         }
         endCommand()
@@ -141,7 +141,7 @@ extension Execution {
 
     /// How many keys a client watches; nil when one has changed.
     package func watchedKeys(of client: ClientReference) -> Int? {
-        guard let watcher = watches.watcher(client) else { return 0 }
+        guard let watcher = indexes.watches.watcher(client) else { return 0 }
         return watcher.isBroken ? nil : watcher.keys.count
     }
 }

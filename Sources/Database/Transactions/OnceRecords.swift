@@ -23,10 +23,10 @@ struct OnceRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.onceReplies.loadShared(execution)
+        execution.indexes.onceReplies.loadShared(execution)
     }
 
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {
-        execution.onceReplies.sharedExpired(key, valueBytes: bytes)
+        execution.indexes.onceReplies.sharedExpired(key, valueBytes: bytes)
     }
 }

@@ -44,7 +44,7 @@ extension StateMachine {
             return
         }
         // If the client claims to watch keys but has no watch here, its WATCH was refused, so the transaction must abort.
-        let isUnknown = item.flags & TransactionItem.watches != 0 && execution.watches.watcher(client) == nil
+        let isUnknown = item.flags & TransactionItem.watches != 0 && execution.indexes.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown
         guard let once else { return holds ? carryOut(item, reply) : reply.nullArray() }
         if holds { return execution.once(once, reply) { carryOut(item, $0) } }

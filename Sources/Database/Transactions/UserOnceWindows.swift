@@ -91,10 +91,10 @@ struct UserOnceRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.onceReplies.load(execution)
+        execution.indexes.onceReplies.load(execution)
     }
 
     static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {
-        execution.onceReplies.expired(key, valueBytes: bytes)
+        execution.indexes.onceReplies.expired(key, valueBytes: bytes)
     }
 }

@@ -22,7 +22,7 @@ struct WatchRecords: SystemTable {
     var fits: Bool { watching.isDisjoint(with: broken) }
 
     static func index(_ execution: Execution) {
-        let watches = execution.watches
+        let watches = execution.indexes.watches
         execution.forEachRecord(kind) { key, value, _ in
             var reader = ByteReader(key)
             guard let client = ClientReference(&reader) else { unreachable("a watch has a client") }
@@ -34,7 +34,7 @@ struct WatchRecords: SystemTable {
                     fields: Int(value.integer(at: 1, as: Int64.self))),
                 of: client)
         }
-        if !watches.isEmpty { execution.observers.insert(.watches) }
+        if !watches.isEmpty { execution.changeTracker.set(.watches, isActive: true) }
     }
 
     static func clientGone(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
@@ -42,10 +42,10 @@ struct WatchRecords: SystemTable {
     }
 
     static func runsOver(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
-        for client in execution.watches.clients.clients(of: owner, before: incarnation) { execution.stopWatching(client) }
+        for client in execution.indexes.watches.clients.clients(of: owner, before: incarnation) { execution.stopWatching(client) }
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
-        execution.watches.clients.hasClients(of: owner, before: incarnation)
+        execution.indexes.watches.clients.hasClients(of: owner, before: incarnation)
     }
 }

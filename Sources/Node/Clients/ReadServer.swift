@@ -140,13 +140,11 @@ final class ReadServer: NodeComponent {
         context.statistics.reads += 1
         let start: Int = connection.output.count
         if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
-        machine.execution.notesUse = !connection.isNoTouch
         clients.limitReply(connection)
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
             random: context.random.next(), reply: connection.writer, user: connection.login.user,
-            connection: connection.id.rawValue)
-        machine.execution.notesUse = true
+            connection: connection.id.rawValue, notesUse: !connection.isNoTouch)
         if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
         finish(connection, command, database: database, since: batch.since, from: start, machine)
     }
@@ -331,12 +329,10 @@ final class ReadServer: NodeComponent {
         guard let read = suspended else { return }
         let machine: StateMachine = replica.machine
         var start: Int = 0
-        machine.execution.notesUse = !read.connection.isNoTouch
         machine.resumeRead {
             start = read.connection.output.count
             clients.limitReply(read.connection)
         }
-        machine.execution.notesUse = true
         if !machine.isSuspended { finishScript(read, from: start) }
     }
 

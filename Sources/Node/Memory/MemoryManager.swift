@@ -51,7 +51,7 @@ final class MemoryManager: NodeComponent {
         let machine: StateMachine = replica.machine
         let linked: [Peer] = transport.connectedPeers
         var buffers: Int = proposer.queue.bytes + transactions.queuedBytes + replica.raft.log.cachedBytes
-        buffers += machine.execution.scriptRunner?.bytesUsed ?? 0
+        buffers += machine.execution.scripting.runner?.bytesUsed ?? 0
         for client in clients.all {
             if isLow && client.output.isEmpty && client.isIdle { client.output.removeAll() }
             buffers += client.input.count + client.output.count

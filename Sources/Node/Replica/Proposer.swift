@@ -68,12 +68,14 @@ final class Proposer: NodeComponent {
     /// Makes the commands that this node proposes next get a later TIME than the reads that it has answered.
     @inline(__always)
     func announceReadTime() {
-        if replica.machine.execution.clock.hasUnannouncedRead { proposeReadTime() }
+        if replica.machine.execution.origin.clock.hasUnannouncedRead { proposeReadTime() }
     }
 
     @inline(never)
     private func proposeReadTime() {
-        if replica.machine.clusterVersion >= .fourth { propose(.readTime, replica.machine.execution.clock.announceReads()) }
+        if replica.machine.clusterVersion >= .fourth {
+            propose(.readTime, replica.machine.execution.origin.clock.announceReads())
+        }
     }
 
     // MARK: sending

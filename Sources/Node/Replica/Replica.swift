@@ -95,7 +95,7 @@ final class Replica: NodeComponent {
     // MARK: the state machine
 
     func replaceMachine(with new: StateMachine) {
-        new.execution.clock.continueReads(of: machine.execution.clock)
+        new.execution.origin.clock.continueReads(of: machine.execution.origin.clock)
         machine = new
         resync = nil
     }

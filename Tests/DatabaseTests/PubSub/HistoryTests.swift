@@ -64,10 +64,10 @@ import Testing
         machine.advance(milliseconds: 301_000)
         machine.run("publish b 1")
         #expect(kept(machine, "a", from: 3).isEmpty && kept(machine, "a", from: 2) == ["3 a"])
-        #expect(machine.machine.execution.history.restingCount == 1)
+        #expect(machine.machine.execution.pubSub.history.restingCount == 1)
         machine.run("publish a 3")
         #expect(kept(machine, "a", from: 3) == ["3"] && kept(machine, "a", from: 1) == ["3 a", "3"])
-        #expect(machine.machine.execution.history.restingCount == 0)
+        #expect(machine.machine.execution.pubSub.history.restingCount == 0)
     }
 
     /// An unreachable node may still be running. It later gets the events that its clients missed from a state file.
@@ -131,22 +131,23 @@ import Testing
         let machine = TestMachine()
         machine.run("publish a 0")
         let execution = machine.machine.execution
-        Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client(7), execution) }
-        let start = execution.namedSubscribers.progress[NodeID(1)]?.sequence ?? .max
+        Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client(7), execution) }
+        let start = execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence ?? .max
         #expect(start <= execution.changes)
         for number in 1...5 { machine.run("publish a \(number)") }
-        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(2), start + 4, execution)
-        execution.namedSubscribers.nodeDelivered(NodeID(2), Incarnation(1), start + 4, execution)
+        execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(2), start + 4, execution)
+        execution.indexes.namedSubscribers.nodeDelivered(NodeID(2), Incarnation(1), start + 4, execution)
         #expect(
-            execution.namedSubscribers.progress[NodeID(1)]?.sequence == start && execution.namedSubscribers.progress.count == 1)
-        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 3, execution)
-        execution.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 2, execution)
-        execution.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: start + 5, execution)
-        #expect(execution.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
-        execution.namedSubscribers.nodeReachable(NodeID(1), execution)
-        #expect(execution.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
-        execution.namedSubscribers.clientsGone(of: NodeID(1), before: Incarnation(2), execution)
-        #expect(execution.namedSubscribers.progress.isEmpty)
+            execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start
+                && execution.indexes.namedSubscribers.progress.count == 1)
+        execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 3, execution)
+        execution.indexes.namedSubscribers.nodeDelivered(NodeID(1), Incarnation(1), start + 2, execution)
+        execution.indexes.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: start + 5, execution)
+        #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        execution.indexes.namedSubscribers.nodeReachable(NodeID(1), execution)
+        #expect(execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence == start + 3)
+        execution.indexes.namedSubscribers.clientsGone(of: NodeID(1), before: Incarnation(2), execution)
+        #expect(execution.indexes.namedSubscribers.progress.isEmpty)
     }
 
     /// An unreachable node may still be running. Its client is sent the messages that the previous connection missed, and so is
@@ -156,7 +157,7 @@ import Testing
         machine.run("publish a 0")
         let execution = machine.machine.execution
         func listen(_ client: ClientReference) {
-            Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client, execution) }
+            Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
             Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client)) }
         }
         let (first, second) = (client(7), client(owner: 2, 8))
@@ -164,14 +165,14 @@ import Testing
         let last = execution.changes
         machine.run("publish a 1")
         listen(second)
-        execution.namedSubscribers.nodeUnreachable(NodeID(2), Incarnation(1), after: last, execution)
+        execution.indexes.namedSubscribers.nodeUnreachable(NodeID(2), Incarnation(1), after: last, execution)
         execution.deliveries.audience = (NodeID(2), Incarnation(1))
         defer {
             execution.deliveries.audience = nil
             execution.deliveries.removeAll()
         }
-        execution.namedSubscribers.clientGone(first, after: last, execution)
-        #expect(execution.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
+        execution.indexes.namedSubscribers.clientGone(first, after: last, execution)
+        #expect(execution.indexes.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
     }
 
     /// A client reconnects before its old node notices, and disconnects again while that node is unreachable. The next connection
@@ -181,7 +182,7 @@ import Testing
         machine.run("publish a 0")
         let execution = machine.machine.execution
         func comeBack(_ client: ClientReference) -> UInt64? {
-            Array("reader".utf8).withView { execution.namedSubscribers.setName($0, of: client, execution) }
+            Array("reader".utf8).withView { execution.indexes.namedSubscribers.setName($0, of: client, execution) }
             return Array("a".utf8).withView {
                 #expect(execution.listen(.channel, $0, client))
                 return execution.resumeSubscription(.channel, $0, client)?.after
@@ -192,8 +193,8 @@ import Testing
         machine.run("publish a 1")
         #expect(comeBack(client(owner: 2, 8)) == nil)
         execution.setAbsent(NodeID(1), true)
-        execution.namedSubscribers.clientGone(client(owner: 2, 8), after: execution.changes, execution)
-        execution.namedSubscribers.clientGone(client(7), after: last, execution)
+        execution.indexes.namedSubscribers.clientGone(client(owner: 2, 8), after: execution.changes, execution)
+        execution.indexes.namedSubscribers.clientGone(client(7), after: last, execution)
         #expect(comeBack(client(owner: 3, 9)) == last)
     }
 
@@ -204,22 +205,26 @@ import Testing
         machine.run("publish a 0")
         for connection in [UInt64(7), 8] {
             Array("reader\(connection)".utf8).withView {
-                execution.namedSubscribers.setName($0, of: client(connection), execution)
+                execution.indexes.namedSubscribers.setName($0, of: client(connection), execution)
             }
             Array("a".utf8).withView { #expect(execution.listen(.channel, $0, client(connection))) }
         }
         machine.machine.clientGone(client(7), after: execution.changes)
-        execution.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: execution.changes, execution)
+        execution.indexes.namedSubscribers.nodeUnreachable(NodeID(1), Incarnation(1), after: execution.changes, execution)
         machine.run("publish a 1")
         let copy = try copy(machine)
         let other = copy.machine.execution
-        #expect(other.namedSubscribers.departureCount == 1 && other.namedSubscribers.name(of: client(8)) == Array("reader8".utf8))
-        #expect(other.namedSubscribers.progress[NodeID(1)]?.sequence == execution.namedSubscribers.progress[NodeID(1)]?.sequence)
+        #expect(
+            other.indexes.namedSubscribers.departureCount == 1
+                && other.indexes.namedSubscribers.name(of: client(8)) == Array("reader8".utf8))
+        #expect(
+            other.indexes.namedSubscribers.progress[NodeID(1)]?.sequence
+                == execution.indexes.namedSubscribers.progress[NodeID(1)]?.sequence)
         #expect(copy.machine.digest() == machine.machine.digest())
         for one in [machine, copy] {
             one.advance(milliseconds: 3_601_000)
             one.tick()
-            #expect(one.machine.execution.namedSubscribers.departureCount == 0)
+            #expect(one.machine.execution.indexes.namedSubscribers.departureCount == 0)
         }
         #expect(copy.machine.digest() == machine.machine.digest())
     }

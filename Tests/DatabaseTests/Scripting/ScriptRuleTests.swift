@@ -30,7 +30,7 @@ import Testing
         for _ in ["warm", "cold"] {
             #expect(machine.run(["EVAL", compiled, "0"]).contains("more than 4096 very long"))
             #expect(machine.run(["EVAL", kept, "0"]) == ":1\r\n" && machine.run("FCALL a 0") == ":1\r\n")
-            machine.machine.execution.scriptRunner = nil
+            machine.machine.execution.scripting.setRunner(nil)
         }
         #expect(machine.run(["FUNCTION", "LOAD", library("b", padding)]).contains("more than 4096 very long"))
         #expect(machine.run(["EVAL", "return {select(2, loadstring(ARGV[1]))}", "0", kept]).contains("more than 4096 very long"))

@@ -66,7 +66,7 @@ import Testing
         #expect(machine.run(["script", "load", "return 1"]) == "$40\r\n\(hash)\r\n")
         for _ in 0..<3 { #expect(eval(machine, "return 2") == ":2") }
         machine.machine.indexSystemRecords()
-        machine.machine.execution.scriptRunner = nil
+        machine.machine.execution.scripting.setRunner(nil)
         expect(
             machine,
             [("evalsha \(hash.uppercased()) 0", ":1"), ("script exists \(hash) zz", "*2|:1|:0"), ("script flush", "+OK")])
@@ -80,7 +80,7 @@ import Testing
         machine.run(["script", "load", "return 'kept'"])
         for number in 0...ScriptCache.evaluatedMax { #expect(eval(machine, "return \(number)") == ":\(number)") }
         #expect(machine.machine.execution.system.count == ScriptCache.evaluatedMax + 1)
-        #expect(machine.machine.execution.scripts.evaluatedCount == ScriptCache.evaluatedMax)
+        #expect(machine.machine.execution.scripting.cache.evaluatedCount == ScriptCache.evaluatedMax)
         let hashes = ["return 0", "return 1", "return 'kept'"].map { text in
             String(decoding: Array(text.utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
@@ -99,7 +99,7 @@ import Testing
         // They keep their positions in the first machine's eviction order.
         for number in stride(from: 0, to: 100, by: 2) { _ = both(["script", "load", "return \(number)"]) }
         machines[1].machine.indexSystemRecords()
-        machines[1].machine.execution.scriptRunner = nil
+        machines[1].machine.execution.scripting.setRunner(nil)
         for number in 0..<100 { _ = both(["eval", "return 'new \(number)'", "0"]) }
         let hashes = (0..<ScriptCache.evaluatedMax).map { number in
             String(decoding: Array("return \(number)".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
@@ -113,7 +113,7 @@ import Testing
     /// If the cache is full, the script still runs but is not cached.
     @Test func scriptRunsWhenTheCacheIsFull() {
         let machine = TestMachine()
-        machine.machine.execution.scripts.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
+        machine.machine.execution.scripting.cache.add(1, [], bytes: ScriptCache.bytesMax, isLoaded: true)
         #expect(eval(machine, "return 1") == ":1")
         expect(machine, [("script exists e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "*1|:0")])
         #expect(machine.run(["script", "load", "return 1"]).hasPrefix("-ERR the scripts would have more than"))
@@ -125,11 +125,11 @@ import Testing
         let execution = machine.machine.execution
         let comment = String(repeating: "-", count: 500_000)
         for number in 0..<140 { #expect(eval(machine, "return \(number) --\(comment)") == ":\(number)") }
-        #expect(execution.scripts.byteCount <= ScriptCache.bytesMax && execution.scripts.evaluatedCount == 134)
+        #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 134)
         #expect(machine.run(["script", "load", "return 'kept' --\(comment)"]).hasPrefix("$40"))
-        #expect(execution.scripts.byteCount <= ScriptCache.bytesMax && execution.scripts.evaluatedCount == 133)
+        #expect(execution.scripting.cache.byteCount <= ScriptCache.bytesMax && execution.scripting.cache.evaluatedCount == 133)
         machine.run(["script", "flush"])
-        #expect(execution.scripts.byteCount == 0 && execution.scripts.loadedByteCount == 0)
+        #expect(execution.scripting.cache.byteCount == 0 && execution.scripting.cache.loadedByteCount == 0)
     }
 
     /// Commands that do something else when a script calls them.
@@ -215,7 +215,7 @@ import Testing
                 ("fcall nope 0", "-ERR Function not found"),
             ])
         // Another node has only the source code.
-        machine.machine.execution.scriptRunner = nil
+        machine.machine.execution.scripting.setRunner(nil)
         expect(machine, [("fcall take 1 s 1", ":1")])
         let payload = machine.run(bytes: ["function", "dump"].map { Array($0.utf8) })
         let start = try #require(payload.firstIndex(of: 0x0A)) + 1

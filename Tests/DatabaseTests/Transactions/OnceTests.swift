@@ -126,7 +126,7 @@ import Testing
 
     @Test(arguments: [ClusterVersion.third, .fourth]) func theWindowIsBounded(_ version: ClusterVersion) throws {
         let machine = ClientsMachine(version: version)
-        machine.machine.execution.onceReplies.limits = OnceLimits(replies: 3, bytes: 1 << 20, seconds: 60)
+        machine.machine.execution.indexes.onceReplies.limits = OnceLimits(replies: 3, bytes: 1 << 20, seconds: 60)
         for id in 1...4 { machine.run("KV.ONCE \(id) INCR n") }
         #expect(machine.run("KV.ONCE 2 INCR n") == ":2")
         #expect(machine.run("KV.ONCE 1 INCR n") == ":5")
@@ -135,10 +135,10 @@ import Testing
         #expect(machine.run("KV.ONCE 4 INCR n") == ":6")
         machine.run("GET n")
         #expect(machine.machine.execution.system.count == 1)
-        #expect(machine.machine.execution.onceReplies.sharedWindow.count == (version == .third ? 1 : 0))
-        machine.machine.execution.onceReplies.limits.bytes = 100
+        #expect(machine.machine.execution.indexes.onceReplies.sharedWindow.count == (version == .third ? 1 : 0))
+        machine.machine.execution.indexes.onceReplies.limits.bytes = 100
         for id in 10...20 { machine.run("KV.ONCE \(id) INCR n") }
-        #expect(machine.machine.execution.onceReplies.sharedWindow.byteCount <= 100)
+        #expect(machine.machine.execution.indexes.onceReplies.sharedWindow.byteCount <= 100)
         #expect(machine.machine.execution.system.count == 3)
         #expect(machine.run("KV.ONCE 20 INCR n") == ":17")
     }

@@ -59,7 +59,7 @@ import Testing
     @Test(arguments: [OnceLimits(replies: 3), OnceLimits(bytes: 100)])
     func userEvictsOnlyItsOwnReplies(_ limits: OnceLimits) throws {
         upgrade()
-        clients.machine.execution.onceReplies.limits = limits
+        clients.machine.execution.indexes.onceReplies.limits = limits
         for id in 1...3 { try run(as: "a", "KV.ONCE \(id) INCR a") }
         for id in 1...40 { try run(as: "b", "KV.ONCE \(id) INCR b") }
         #expect(replyCount == 6)
@@ -70,7 +70,7 @@ import Testing
 
     @Test func theTotalIsBoundedAtTheCostOfTheLargestUsers() throws {
         upgrade()
-        clients.machine.execution.onceReplies.limits.replies = 6
+        clients.machine.execution.indexes.onceReplies.limits.replies = 6
         for id in 1...3 { try run(as: "a", "KV.ONCE \(id) INCR a") }
         for name in ["b", "c", "d", "e", "f"] { for id in 1...10 { try run(as: name, "KV.ONCE \(id) INCR n") } }
         #expect(replyCount == 6 * UserOnceWindows.windowsMax)
@@ -83,7 +83,7 @@ import Testing
         #expect(try run(as: "a", "KV.ONCE waits BLPOP q 0", 2) == "")
         upgrade()
         try clients.reload()
-        clients.machine.execution.onceReplies.limits.replies = 2
+        clients.machine.execution.indexes.onceReplies.limits.replies = 2
         #expect(try run(as: "b", "KV.ONCE id INCR n") == ":2")
         for id in 1...20 { try run(as: "b", "KV.ONCE \(id) INCR b") }
         try run(as: "b", "RPUSH q x y")

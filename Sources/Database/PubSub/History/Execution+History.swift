@@ -62,16 +62,16 @@ extension Execution {
     /// Adds a message to the history.
     func keep(_ kind: TopicKind, _ name: ByteView, _ message: ByteView) {
         if name.count > Execution.topicBytesMax { return }
-        let channel = history.channel(kind, name)
+        let channel = pubSub.history.channel(kind, name)
         let (isNew, rested, last) = (channel.lastSequence == 0, channel.rests, channel.lastSequence)
         // An offset never exceeds its message's sequence number. So this is above every offset of a forgotten channel with the
         // same name.
-        let offset = (isNew ? history.forgottenThrough : channel.lastOffset) + 1
+        let offset = (isNew ? pubSub.history.forgottenThrough : channel.lastOffset) + 1
         let isLong = name.count + message.count > historyLimits.bytes
         let bytes = setMessage(
-            isLong ? .tooLong : .message, channel, offset: offset, previous: isNew ? history.forgottenThrough : last,
+            isLong ? .tooLong : .message, channel, offset: offset, previous: isNew ? pubSub.history.forgottenThrough : last,
             isLong ? .empty : message)
-        history.append(.init(sequence: changes, time: nowMilliseconds, channel: channel), offset: offset, bytes: bytes)
+        pubSub.history.append(.init(sequence: changes, time: nowMilliseconds, channel: channel), offset: offset, bytes: bytes)
         if rested && !isNew { removeRecord(.history, sequenceKey(last)) }
         makeRoom(in: channel)
         makeRoom()
@@ -109,7 +109,7 @@ extension Execution {
         guard let sequence = channel.messages.first, let record = record(.history, sequenceKey(sequence)) else {
             unreachable("a retained message has a system key")
         }
-        history.removeFirst(of: channel, bytes: record.count)
+        pubSub.history.removeFirst(of: channel, bytes: record.count)
         removeRecord(.history, sequenceKey(sequence))
     }
 
@@ -117,8 +117,8 @@ extension Execution {
     private func makeRoom() {
         let start = historyStart
         for _ in 0..<HistoryLimits.removedPerMessage {
-            guard let oldest = history.oldest() else { break }
-            if oldest.time >= start && history.byteCount <= HistoryLimits.allBytesMax { break }
+            guard let oldest = pubSub.history.oldest() else { break }
+            if oldest.time >= start && pubSub.history.byteCount <= HistoryLimits.allBytesMax { break }
             if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
         forgetResting()
@@ -131,37 +131,41 @@ extension Execution {
         guard let known = self.record(.history, sequenceKey(sequence)) else {
             unreachable("a retained message has a system key")
         }
-        history.removeFirst(of: channel, bytes: known.count)
+        pubSub.history.removeFirst(of: channel, bytes: known.count)
         record.append(known.slice(0, Execution.keptHeadBytes + channel.name.count))
         record.overwrite(at: 0, integer: KeptForm.resting.rawValue)
         setSystemKey(.history, sequenceKey(sequence), record.view)
-        history.rest(channel)
+        pubSub.history.rest(channel)
     }
 
     /// Forgets the oldest empty ("resting") channels while they exceed their limits.
     private func forgetResting() {
-        let before = history.forgottenThrough
+        let before = pubSub.history.forgottenThrough
         for _ in 0...HistoryLimits.removedPerMessage {
-            if history.restingCount <= HistoryLimits.restingMax && history.restingBytes <= HistoryLimits.restingBytesMax { break }
-            guard let channel = history.forgetOldestResting() else {
+            if pubSub.history.restingCount <= HistoryLimits.restingMax
+                && pubSub.history.restingBytes <= HistoryLimits.restingBytesMax
+            {
+                break
+            }
+            guard let channel = pubSub.history.forgetOldestResting() else {
                 unreachable("the count of idle channels matches the history")
             }
             removeRecord(.history, sequenceKey(channel.lastSequence))
         }
-        if history.forgottenThrough != before { noteForgotten() }
+        if pubSub.history.forgottenThrough != before { noteForgotten() }
     }
 
     private func noteForgotten() {
         let value = ByteBuffer(capacity: 16)
-        value.append(integer: history.forgottenThrough)
+        value.append(integer: pubSub.history.forgottenThrough)
         setSystemKey(.history, sequenceKey(0), value.view)
     }
 
     /// Changes the history limits.
-    package func setHistoryLimits(_ limits: HistoryLimits) {
+    func setHistoryLimits(_ limits: HistoryLimits) {
         let isSwitched = limits.isOff != historyLimits.isOff
-        if historyLimits.resumesByName && !limits.resumesByName { namedSubscribers.forgetDepartures(self) }
-        historyLimits = limits
+        if historyLimits.resumesByName && !limits.resumesByName { indexes.namedSubscribers.forgetDepartures(self) }
+        configuration.setHistory(limits)
         if isSwitched { forgetHistory() }
     }
 
@@ -170,8 +174,8 @@ extension Execution {
         var sequences: [UInt64] = []
         forEachRecord(.history) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian) }
         for sequence in sequences.ordered() { removeRecord(.history, sequenceKey(sequence)) }
-        history = MessageHistory(seed: seed)
-        history.forgottenThrough = changes + 1
+        pubSub.clearHistory()
+        pubSub.history.forgottenThrough = changes + 1
         noteForgotten()
     }
 }

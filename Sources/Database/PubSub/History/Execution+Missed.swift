@@ -66,7 +66,7 @@ extension Execution {
 
     /// The offset of the next message of a channel.
     package func nextOffset(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
-        (history.find(kind, name)?.lastOffset ?? history.forgottenThrough) + 1
+        (pubSub.history.find(kind, name)?.lastOffset ?? pubSub.history.forgottenThrough) + 1
     }
 
     private func sendGap(_ name: ByteView, next: UInt64, to client: ClientReference) {
@@ -81,9 +81,9 @@ extension Execution {
     private func collect(_ missed: MissedMessages, _ index: Int, _ found: inout [FoundMessage]) -> Bool {
         let channels = missed.topic.withView { topic in
             missed.kind == .pattern
-                ? history.channels(matching: topic) : history.find(missed.kind, topic).map { [$0] } ?? []
+                ? pubSub.history.channels(matching: topic) : pubSub.history.find(missed.kind, topic).map { [$0] } ?? []
         }
-        var hasGap = history.forgottenThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
+        var hasGap = pubSub.history.forgottenThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
         for channel in channels where channel.lastSequence > missed.after {
             if channel.rests { hasGap = true }
             var place = channel.messages.count - 1
@@ -106,7 +106,7 @@ extension Execution {
     /// For a subscriber that asks to resume at `offset`: the messages to replay, and the offset of the first message it will get.
     /// Nil if `offset` is beyond the channel's next offset.
     package func missed(of name: ByteView, from offset: UInt64) -> (missed: MissedMessages?, next: UInt64)? {
-        guard let channel = history.find(.channel, name) else {
+        guard let channel = pubSub.history.find(.channel, name) else {
             let next = nextOffset(.channel, name)
             if offset > next { return nil }
             if offset == next || offset == 0 { return (nil, next) }
@@ -132,7 +132,7 @@ extension StateMachine {
     package func sendMissed(to client: ClientReference, after changes: UInt64) {
         var missed: [MissedMessages] = []
         for kind in TopicKind.allCases {
-            for name in execution.subscriptions.names(of: client, kind) {
+            for name in execution.pubSub.subscriptions.names(of: client, kind) {
                 missed.append(MissedMessages(kind: kind, topic: name, after: changes))
             }
         }
@@ -140,5 +140,5 @@ extension StateMachine {
     }
 
     /// Whether any client of a node has a subscription.
-    package func hasSubscribers(_ node: NodeID) -> Bool { execution.subscriptions.hasAny(of: node) }
+    package func hasSubscribers(_ node: NodeID) -> Bool { execution.pubSub.subscriptions.hasAny(of: node) }
 }

@@ -28,26 +28,26 @@ struct HistoryRecords: SystemTable {
     }
 
     static func index(_ execution: Execution) {
-        execution.history = MessageHistory(seed: execution.seed)
+        execution.pubSub.clearHistory()
         var sequences: [UInt64] = []
         execution.forEachRecord(kind) { key, value, _ in
             let sequence = key.integer(at: 0, as: UInt64.self).bigEndian
             if sequence == 0 {
-                execution.history.forgottenThrough = value.integer(at: 0, as: UInt64.self)
+                execution.pubSub.history.forgottenThrough = value.integer(at: 0, as: UInt64.self)
             } else {
                 sequences.append(sequence)
             }
         }
         for sequence in sequences.ordered() {
             guard let kept = execution.keptMessage(sequence) else { return }
-            let channel = execution.history.channel(kept.kind, kept.name)
+            let channel = execution.pubSub.history.channel(kept.kind, kept.name)
             if kept.form == .resting {
                 channel.lastSequence = sequence
                 channel.lastOffset = kept.offset
-                execution.history.rest(channel)
+                execution.pubSub.history.rest(channel)
             } else {
                 let bytes = execution.record(kind, execution.sequenceKey(sequence))?.count ?? 0
-                execution.history.append(
+                execution.pubSub.history.append(
                     .init(sequence: sequence, time: kept.time, channel: channel), offset: kept.offset, bytes: bytes)
             }
         }
@@ -62,7 +62,7 @@ struct ListenerNameRecords: SystemTable {
         key.count == ClientReference.byteCount && !value.isEmpty && value.count <= HistoryLimits.nameBytesMax
     }
 
-    static func index(_ execution: Execution) { execution.namedSubscribers.loadNames(execution) }
+    static func index(_ execution: Execution) { execution.indexes.namedSubscribers.loadNames(execution) }
 }
 
 /// The system keys that hold the positions of departed subscribers.
@@ -78,9 +78,11 @@ struct DepartureRecords: SystemTable {
         return value.count == 8
     }
 
-    static func index(_ execution: Execution) { execution.namedSubscribers.loadDepartures(execution) }
+    static func index(_ execution: Execution) { execution.indexes.namedSubscribers.loadDepartures(execution) }
 
-    static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) { execution.namedSubscribers.departureExpired() }
+    static func expired(_ key: ByteView, bytes: Int, _ execution: Execution) {
+        execution.indexes.namedSubscribers.departureExpired()
+    }
 }
 
 /// The system keys that hold the delivery progress of nodes with named subscribers, keyed by node id.
@@ -91,5 +93,5 @@ struct ListeningRunRecords: SystemTable {
         state.isNode(key) && value.count == 24 && value.integer(at: 16, as: Int64.self) >= 0
     }
 
-    static func index(_ execution: Execution) { execution.namedSubscribers.loadProgress(execution) }
+    static func index(_ execution: Execution) { execution.indexes.namedSubscribers.loadProgress(execution) }
 }

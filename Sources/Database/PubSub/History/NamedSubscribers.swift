@@ -50,7 +50,7 @@ final class NamedSubscribers {
     }
 
     private func members(of client: ClientReference, _ execution: Execution) -> [NamedSubscriptions.Member] {
-        execution.subscriptions.topics(of: client).compactMap { topic in
+        execution.pubSub.subscriptions.topics(of: client).compactMap { topic in
             topic.name.withView { member(topic.kind, $0, client, execution) }
         }
     }
@@ -59,7 +59,7 @@ final class NamedSubscribers {
     private func member(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution)
         -> NamedSubscriptions.Member?
     {
-        guard let name = names.number(of: client), let number = execution.subscriptions.find(kind, topic)?.number,
+        guard let name = names.number(of: client), let number = execution.pubSub.subscriptions.find(kind, topic)?.number,
             let value = execution.record(.subscription, execution.systemKeys.subscription(kind, topic, client))
         else { return nil }
         return NamedSubscriptions.Member(
@@ -87,10 +87,10 @@ final class NamedSubscribers {
     /// Ends the subscriptions of a node's incarnations before `incarnation`.
     func clientsGone(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         let named = names.clients(of: owner, before: incarnation)
-        let listening = execution.subscriptions.subscribers.clients(of: owner, before: incarnation)
+        let listening = execution.pubSub.subscriptions.subscribers.clients(of: owner, before: incarnation)
         if !named.isEmpty || !listening.isEmpty {
             // A state from an older release may have no progress reports. Then the last second of messages is uncertain.
-            let last = execution.history.sequence(before: 1000, or: execution.changes)
+            let last = execution.pubSub.history.sequence(before: 1000, or: execution.changes)
             for client in named {
                 let run = progress[owner].flatMap { $0.incarnation == client.incarnation ? $0 : nil }
                 clientGone(client, after: run?.sequence ?? last, execution)
@@ -172,7 +172,7 @@ final class NamedSubscribers {
     private func leave(_ client: ClientReference, after sequence: UInt64, isGone: Bool, _ execution: Execution) {
         guard execution.historyLimits.resumes, let name = names.name(of: client) else { return }
         for kind in TopicKind.allCases {
-            for topic in execution.subscriptions.names(of: client, kind) {
+            for topic in execution.pubSub.subscriptions.names(of: client, kind) {
                 topic.withView { leave(kind, $0, client, name, after: sequence, isGone: isGone, execution) }
             }
         }
@@ -296,6 +296,6 @@ final class NamedSubscribers {
 extension Execution {
     /// The messages to replay to a client that has just subscribed (`NamedSubscribers`); nil if there are none.
     package func resumeSubscription(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
-        namedSubscribers.resume(kind, topic, client, self)
+        indexes.namedSubscribers.resume(kind, topic, client, self)
     }
 }

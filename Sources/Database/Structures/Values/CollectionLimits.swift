@@ -1,6 +1,6 @@
 /// The limits at which collections leave their compact encodings, named as in Redis's configuration. They decide what OBJECT
 /// ENCODING answers, so they are part of the replicated state.
-package struct CollectionLimits: Equatable, Sendable {
+@usableFromInline package struct CollectionLimits: Equatable, Sendable {
     /// `hash-max-listpack-entries`.
     package var hashEntries = 512
     /// `hash-max-listpack-value`, in bytes.

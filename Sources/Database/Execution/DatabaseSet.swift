@@ -1,0 +1,46 @@
+/// The keyspaces of a state machine, and the one that is selected.
+@usableFromInline struct DatabaseSet {
+    /// All databases by number, followed by the keyspace of the system keys.
+    private(set) var keyspaces: [Keyspace]
+    @usableFromInline private(set) var selectedNumber: Int = 0
+    /// Always `keyspaces[selectedNumber]`.
+    private(set) var selected: Unmanaged<Keyspace>
+
+    init(_ services: KeyspaceServices) {
+        let keyspaces: [Keyspace] = (0...Execution.databases).map { services.makeKeyspace(identity: $0) }
+        self.keyspaces = keyspaces
+        selected = Unmanaged.passUnretained(keyspaces[0])
+    }
+
+    mutating func select(_ number: Int) {
+        selectedNumber = number
+        selected = Unmanaged.passUnretained(keyspaces[number])
+    }
+
+    /// SWAPDB. The selected number stays, so it may name the other keyspace afterwards.
+    mutating func swap(_ first: Int, _ second: Int) {
+        keyspaces.swapAt(first, second)
+        select(selectedNumber)
+    }
+}
+
+extension Execution {
+    /// All databases by number, followed by the keyspace of the system keys.
+    @inline(__always) package var keyspaces: [Keyspace] { databaseSet.keyspaces }
+    /// The numbered databases, without the system keyspace.
+    package var databases: ArraySlice<Keyspace> { keyspaces.prefix(Execution.databases) }
+    /// The keyspace of the system keys.
+    var system: Keyspace { databaseSet.keyspaces[Execution.databases] }
+    /// The number of the selected database.
+    @inlinable @inline(__always) package var database: Int { databaseSet.selectedNumber }
+    /// The selected database.
+    @inline(__always) package var keyspace: Keyspace { databaseSet.selected._withUnsafeGuaranteedRef { $0 } }
+
+    @inline(__always)
+    package func select(_ number: Int) { if number != database { databaseSet.select(number) } }
+
+    /// The database with this number, or nil.
+    package func keyspace(at number: Int64) -> Keyspace? {
+        number >= 0 && number < Int64(Execution.databases) ? keyspaces[Int(number)] : nil
+    }
+}

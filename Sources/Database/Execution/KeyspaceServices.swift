@@ -1,0 +1,41 @@
+/// The objects that all keyspaces of a state machine share.
+@usableFromInline struct KeyspaceServices {
+    @usableFromInline let seed: UInt64
+    let lazyFreeQueue: LazyFreeQueue
+    let usage: KeyUsage
+    /// The small collections that the running command has opened.
+    let openValues: OpenValues
+    /// The open point-in-time views of the state.
+    let openViews: OpenViews
+    /// The same two without reference counting, for the end of every command.
+    private let valuesReference: Unmanaged<OpenValues>
+    private let viewsReference: Unmanaged<OpenViews>
+
+    init(seed: UInt64) {
+        self.seed = seed
+        lazyFreeQueue = LazyFreeQueue()
+        usage = KeyUsage()
+        openValues = OpenValues()
+        openViews = OpenViews()
+        valuesReference = Unmanaged.passUnretained(openValues)
+        viewsReference = Unmanaged.passUnretained(openViews)
+    }
+
+    func makeKeyspace(identity: Int) -> Keyspace {
+        Keyspace(seed: seed, identity: identity, lazyFreeQueue: lazyFreeQueue, open: openValues, records: openViews, usage: usage)
+    }
+
+    /// Informs the open point-in-time views, and closes the values that the command opened.
+    @inline(__always)
+    func endCommand() {
+        viewsReference._withUnsafeGuaranteedRef { $0.endCommand() }
+        valuesReference._withUnsafeGuaranteedRef { $0.close() }
+    }
+}
+
+extension Execution {
+    /// The seed of all hashes.
+    @inlinable @inline(__always) package var seed: UInt64 { services.seed }
+    @inline(__always) package var lazyFreeQueue: LazyFreeQueue { services.lazyFreeQueue }
+    @inline(__always) package var usage: KeyUsage { services.usage }
+}

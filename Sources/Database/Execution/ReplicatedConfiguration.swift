@@ -1,0 +1,56 @@
+/// The cluster version and the replicated parameters that command bodies follow. Only log entries and the loading of a state change them.
+@usableFromInline package struct ReplicatedConfiguration {
+    @usableFromInline private(set) var version: ClusterVersion = .newest
+    private(set) var table: CommandTable
+    @usableFromInline private(set) var collections: CollectionLimits = CollectionLimits()
+    @usableFromInline private(set) var notified: KeyspaceEventKinds = []
+    private(set) var scripts: ScriptLimits = ScriptLimits()
+    private(set) var history: HistoryLimits = HistoryLimits()
+    private(set) var memory: MemoryParameters = MemoryParameters()
+    /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
+    package private(set) var removesExpiredKeys: Bool = true
+    /// The patterns of channels whose messages bypass the log.
+    private(set) var volatilePatterns: [[UInt8]] = []
+    /// The master names under which Sentinel clients find the cluster.
+    private(set) var sentinelNames: [String] = SentinelNames.first
+
+    init(table: CommandTable) { self.table = table }
+
+    /// Switches to a version and its commands.
+    mutating func setVersion(_ version: ClusterVersion) {
+        self.version = version
+        table = table.at(version)
+    }
+
+    /// Takes the parameters whose change needs no further work.
+    mutating func setLimits(_ values: ClusterParameter.Values) {
+        (collections, notified, scripts) = (values.collections, values.notified, values.scripts)
+    }
+
+    mutating func raiseDefaultScriptLimit() { scripts.raiseDefault() }
+    mutating func setHistory(_ limits: HistoryLimits) { history = limits }
+
+    /// `usage` must record accesses in the way that the eviction policy reads them.
+    mutating func setMemory(_ parameters: MemoryParameters, usage: KeyUsage) {
+        memory = parameters
+        usage.follow(parameters)
+    }
+
+    package mutating func setActiveExpiry(_ isOn: Bool) { removesExpiredKeys = isOn }
+    mutating func setVolatilePatterns(_ patterns: [[UInt8]]) { volatilePatterns = patterns }
+    mutating func setSentinelNames(_ names: [String]) { sentinelNames = names }
+}
+
+extension Execution {
+    @inlinable @inline(__always) package var clusterVersion: ClusterVersion { configuration.version }
+    /// The commands of that version.
+    @inline(__always) package var table: CommandTable { configuration.table }
+    /// The sizes at which collections leave their compact encoding.
+    @inlinable @inline(__always) package var limits: CollectionLimits { configuration.collections }
+    /// `notify-keyspace-events`.
+    @inlinable @inline(__always) package var notified: KeyspaceEventKinds { configuration.notified }
+    @inline(__always) package var scriptLimits: ScriptLimits { configuration.scripts }
+    @inline(__always) package var historyLimits: HistoryLimits { configuration.history }
+    /// `maxmemory` and the eviction policy.
+    @inline(__always) package var memory: MemoryParameters { configuration.memory }
+}

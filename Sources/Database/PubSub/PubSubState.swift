@@ -1,0 +1,20 @@
+/// The indexes of the subscriptions and of the message history, both of which are stored in system keys.
+struct PubSubState {
+    private let seed: UInt64
+    var subscriptions: SubscriptionIndex
+    var history: MessageHistory
+
+    init(seed: UInt64) {
+        self.seed = seed
+        subscriptions = SubscriptionIndex(seed: seed)
+        history = MessageHistory(seed: seed)
+    }
+
+    mutating func clearSubscriptions() { subscriptions = SubscriptionIndex(seed: seed) }
+    mutating func clearHistory() { history = MessageHistory(seed: seed) }
+}
+
+extension Execution {
+    /// Read-only: subscribing and unsubscribing must change the system keys too.
+    package var subscriptions: SubscriptionIndex { @inline(__always) _read { yield pubSub.subscriptions } }
+}

@@ -1,0 +1,31 @@
+import Base
+
+/// The scripts of a state machine: the cached ones, their runner, and the progress of the one that is running.
+@usableFromInline package struct ScriptingState {
+    package var cache: ScriptCache = ScriptCache()
+    /// Created on first use (`Execution.runnerForWork`).
+    package private(set) var runner: (any ScriptRunner)?
+    /// The instructions that scripts may run before they are suspended. Not replicated: no result depends on it.
+    package var slice: Int = .max
+    @usableFromInline package var meter: ScriptMeter = ScriptMeter()
+    package var orders: ScriptOrders = ScriptOrders()
+    var memory: ScriptMemory = ScriptMemory()
+    var suspension: Suspension = Suspension()
+
+    /// Without a runner, the next script creates one and compiles its source again.
+    mutating func setRunner(_ runner: (any ScriptRunner)?) { self.runner = runner }
+}
+
+extension Execution {
+    /// Where a command's body charges its work to the script that called it.
+    @inlinable package var scriptMeter: ScriptMeter {
+        @inline(__always) _read { yield scripting.meter }
+        @inline(__always) _modify { yield &scripting.meter }
+    }
+
+    /// Whether a script is suspended, and with it the command that runs it.
+    @inline(__always) package var isSuspended: Bool { scripting.suspension.isSuspended }
+
+    /// Suspends the running command. Its callers leave their remaining work with `whenOver`.
+    package func suspend() { scripting.suspension.suspend() }
+}

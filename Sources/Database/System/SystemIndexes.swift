@@ -1,0 +1,25 @@
+import RESP
+
+/// The in-memory indexes of the system keys, and the buffers with which their records are written and read. Each `SystemTable`
+/// rebuilds its index when a state is loaded. The two indexes that are values are in `PubSubState`.
+struct SystemIndexes {
+    let waiters: WaitingLines
+    let handovers: PendingDeliveries = PendingDeliveries()
+    let watches: WatchTable
+    let onceReplies: OnceReplyStore = OnceReplyStore()
+    let namedSubscribers: NamedSubscribers = NamedSubscribers()
+    let encoder: SystemKeyEncoder = SystemKeyEncoder()
+    /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
+    let storedArguments: Arguments = Arguments()
+
+    init(seed: UInt64) {
+        waiters = WaitingLines(seed: seed)
+        watches = WatchTable(seed: seed)
+    }
+}
+
+extension Execution {
+    /// The blocked commands.
+    @inline(__always) package var waiters: WaitingLines { indexes.waiters }
+    @inline(__always) var systemKeys: SystemKeyEncoder { indexes.encoder }
+}
