@@ -159,7 +159,7 @@ import Testing
         cluster.crash((leader + 1) % 3)
         write(900, machine, cluster)
         try cluster.start(away)
-        away.node?.components.store.retryAt = cluster.now.instant + .milliseconds(600_000)
+        away.node?.components.store.pause(for: .milliseconds(600_000))
         cluster.run(milliseconds: 1_500)
         #expect(away.node?.stateFilesInstalled == 1)
     }

@@ -49,7 +49,7 @@ final class Shutdown: NodeComponent {
         let now: Instant = context.now.instant
         activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now
         // The pause after a failed state file may be longer than that.
-        if store.isStateOnlyInMemory { store.retryAt = now }
+        if store.isStateOnlyInMemory { store.endPause() }
         context.log(.notice, "stopping: refusing new commands and finishing those in flight")
         if replica.raft.role == .leader, !transport.connectedPeers.isEmpty,
             case .started(let successor) = replica.transferLeadership(to: nil)

@@ -22,7 +22,7 @@ struct PersistenceCommands: LocalCommandFamily {
 
     /// SAVE: replies when a state file of everything applied so far is durable. Only this connection waits.
     private func save() {
-        if store.writing != nil || store.isWanted {
+        if store.isSaving {
             return replyError("ERR Background save already in progress")
         }
         if !store.hasUnsavedEntries {
@@ -37,9 +37,9 @@ struct PersistenceCommands: LocalCommandFamily {
     private func backgroundSave() {
         let isScheduled = arguments.count == 2 && arguments[1].equalsIgnoringCase("schedule")
         if arguments.count > 2 || (arguments.count == 2 && !isScheduled) { return replyError("ERR syntax error") }
-        if store.writing != nil || store.isWanted {
+        if store.isSaving {
             if !isScheduled { return replyError("ERR Background save already in progress") }
-            store.isWanted = true
+            store.scheduleFile()
             return connection.writer.simple("Background saving scheduled")
         }
         beginStateFile()
@@ -48,8 +48,8 @@ struct PersistenceCommands: LocalCommandFamily {
 
     /// BGREWRITEAOF: also starts a state file, because that is how the log is shortened here.
     private func rewriteLog() {
-        if store.writing != nil || store.isWanted {
-            store.isWanted = true
+        if store.isSaving {
+            store.scheduleFile()
             return connection.writer.simple("Background append only file rewriting scheduled")
         }
         beginStateFile()

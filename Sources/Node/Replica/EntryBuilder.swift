@@ -26,8 +26,7 @@ final class EntryBuilder: NodeComponent {
     private(set) var lastStamp: WallTime = WallTime(microseconds: 0)
     /// The next entry is held back, because it could not be sent yet anyway.
     private(set) var isHeldBack: Bool = false
-    /// Set to have an entry proposed even if there are no commands.
-    var wantsEmptyEntry: Bool = false
+    private var wantsEmptyEntry: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica) {
         self.context = context
@@ -105,6 +104,10 @@ final class EntryBuilder: NodeComponent {
     }
 
     // MARK: entries
+
+    /// Has an entry proposed even if there are no commands.
+    func requestEmptyEntry() { wantsEmptyEntry = true }
+    func dropEmptyEntryRequest() { wantsEmptyEntry = false }
 
     /// Proposes the collected batches, usually as one entry.
     func propose(isLeading: Bool) {

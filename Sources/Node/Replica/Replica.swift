@@ -22,7 +22,7 @@ final class Replica: NodeComponent {
     /// The cluster has a version that this release does not support.
     private(set) var isOutdated: Bool = false
     /// Set while `machine` must not be used.
-    var resync: Resync?
+    private(set) var resync: Resync?
     /// Nil while a leader is known.
     private(set) var leaderlessSince: Instant?
     /// Counts the proposal rounds in which a leader was known.
@@ -119,6 +119,15 @@ final class Replica: NodeComponent {
         context.effects.exit = 1
         return false
     }
+
+    // MARK: resyncing (`StateInstaller`)
+
+    /// Takes the state machine out of service until `replaceMachine`.
+    func beginResync() { resync = Resync() }
+    func noteDivergence(_ reason: String) { resync?.markDiverged(reason) }
+    func freeKeysForResync() { resync?.freeKeys(of: machine) }
+    /// Whether to ask the leader for a state file now.
+    func takeDueResyncRequest() -> Bool { resync?.takeDueRequest(now: context.now.instant) ?? false }
 
     // MARK: Raft's inputs
 

@@ -46,7 +46,7 @@ final class DiskSpace: NodeComponent {
 
     /// Takes a measurement of the driver; there are several per second.
     func measured(free: UInt64, fileSystem: UInt64) {
-        (own.free, own.fileSystem) = (free + UInt64(archive.space.measured()), fileSystem)
+        (own.free, own.fileSystem) = (free + UInt64(archive.noteMeasurement()), fileSystem)
         let segmentBytes: Int = context.options.log.segmentBytes
         // What is written before the next measurement takes space in the log and in the state file.
         let growth: Int = disk.log.writtenBytes - writtenAtMeasurement

@@ -35,13 +35,13 @@ final class SpaceReclaimer: NodeComponent {
         let now: Instant = context.now.instant
         saver.dropOlderFileIfSaveFailed()
         if space.own.level == .exhausted { saver.saveWithoutDelay() }
-        if store.writing == nil, now >= store.retryAt,
+        if store.writing == nil, !store.isPaused,
             now - lastSaveRequestAt > Nanoseconds(context.options.stateFiles.retryDelay.rawValue / 5)
         {
             lastSaveRequestAt = now
-            store.isWanted = true
+            store.scheduleFile()
             // Both kept files should hold the current, smaller state, and each needs an index of its own.
-            entries.wantsEmptyEntry = !store.hasUnsavedEntries
+            if store.hasUnsavedEntries { entries.dropEmptyEntryRequest() } else { entries.requestEmptyEntry() }
         }
         reads.refuseOverdueIfDiskIsStuck()
         if space.own.level == .exhausted, replica.raft.role == .leader,

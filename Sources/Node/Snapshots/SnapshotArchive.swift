@@ -40,13 +40,28 @@ final class SnapshotArchive {
     /// Files to delete.
     private(set) var toDiscard: [FileName] = []
     /// The parts that are being written (`SnapshotPartWriter`).
-    var jobs: [SnapshotPartJob] = []
-    var space: SnapshotSpace = SnapshotSpace()
+    private(set) var jobs: [SnapshotPartJob] = []
+    private(set) var space: SnapshotSpace = SnapshotSpace()
 
     /// Bytes of the stored parts.
     var partBytes: Int { items.reduce(0) { $0 + ($1.partBytes ?? 0) } }
 
     subscript(id: SnapshotID) -> Item? { items.first { $0.id == id } }
+
+    // MARK: parts that are being written
+
+    func addJob(_ job: SnapshotPartJob) { jobs.append(job) }
+    func removeJob(_ job: SnapshotPartJob) { jobs.removeAll { $0 === job } }
+
+    // MARK: disk space (`SnapshotSpace`)
+
+    func noteWritten(bytes: Int) { space.wrote(bytes) }
+    func noteRemovalRequested(through operation: UInt64) { space.requestedRemoval(through: operation) }
+    func noteCompleted(_ operation: UInt64) { space.completed(operation) }
+    /// Returns the bytes that a new measurement counts as used although they are about to be free.
+    func noteMeasurement() -> Int { space.measured() }
+
+    // MARK: snapshots
 
     /// Lists the snapshot files on disk at start-up. Only the manifests, which are small, are opened.
     func recover(_ names: [FileName], size: (FileName) -> Int?, manifest: (FileName) -> SnapshotManifest?, now: Now) {

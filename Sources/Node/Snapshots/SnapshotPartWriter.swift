@@ -82,13 +82,13 @@ final class SnapshotPartWriter {
         let writer = StateFileWriter(
             name: SnapshotFile.part(id).name, header: header, chunkBytes: context.options.stateFiles.chunkBytes)
         budget.begin(stateBytes: replica.machine.usedMemory)
-        archive.jobs.append(SnapshotPartJob(id, record, state, writer))
+        archive.addJob(SnapshotPartJob(id, record, state, writer))
         return true
     }
 
     func cancel(_ id: SnapshotID) {
-        guard let index = archive.jobs.firstIndex(where: { $0.id == id }) else { return }
-        let job: SnapshotPartJob = archive.jobs.remove(at: index)
+        guard let job = archive.jobs.first(where: { $0.id == id }) else { return }
+        archive.removeJob(job)
         job.record.cancel()
         store.discard(job.writer.name)
         context.isTurnWanted = true
@@ -99,7 +99,7 @@ final class SnapshotPartWriter {
         if downloads.isIdle, !archive.toDiscard.isEmpty,
             let last = archive.takeDiscarded().map({ disk.emit(.discard(name: $0)) }).last
         {
-            archive.space.requestedRemoval(through: last)
+            archive.noteRemovalRequested(through: last)
         }
         if isIdle { return }
         verifyManifests()
@@ -118,7 +118,7 @@ final class SnapshotPartWriter {
     private func encode(_ job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
         let (stepBefore, bytesBefore) = (job.step, job.writer.byteCount)
         job.advance(budgetBytes: budgetBytes)
-        archive.space.wrote(job.writer.byteCount - bytesBefore)
+        archive.noteWritten(bytes: job.writer.byteCount - bytesBefore)
         if !space.dropSnapshotPartsForReserve() {
             let reason: String =
                 "the part does not fit: snapshots must leave \((space.deniedToSnapshots >> 20) + 1) MiB of the disk free, and "
@@ -153,7 +153,7 @@ final class SnapshotPartWriter {
     }
 
     private func succeed(_ job: SnapshotPartJob, _ report: Report) {
-        archive.jobs.removeAll { $0 === job }
+        archive.removeJob(job)
         archive.stored(part: job.id, bytes: job.writer.byteCount)
         context.channelEvents?.append(.partStored(job.id))
         report(.stored, job.id)
@@ -206,7 +206,7 @@ final class SnapshotPartWriter {
     // MARK: disk operations
 
     func diskCompleted(_ operation: UInt64, report: Report) -> Bool {
-        archive.space.completed(operation)
+        archive.noteCompleted(operation)
         if let index = manifests.firstIndex(where: { $0.number == operation }) {
             manifests[index].isPublished = true
             context.isTurnWanted = true

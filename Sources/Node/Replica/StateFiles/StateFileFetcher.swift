@@ -44,7 +44,7 @@ final class StateFileFetcher: NodeComponent {
             // Any node's file will do, as long as it covers enough and its node is reachable.
             let isEnough: Bool = (fetching.coveredIndex ?? fetching.index) >= install.index
             if isEnough && canComplete(fetching, leader: install.from) { return }
-            cancel()
+            store.cancelFetching()
         }
         if context.now.instant < retryAt { return replica.installFailed(index: install.index) }
         context.log(.info, "fetching a state file from node \(install.from): its log starts after entry \(install.index)")
@@ -57,8 +57,8 @@ final class StateFileFetcher: NodeComponent {
     }
 
     private func begin(from peer: NodeID, index: LogIndex) {
-        store.fetching = IncomingStateFile(
-            from: peer, index: index, clusterID: context.options.clusterID, began: context.now.instant)
+        store.beginFetching(
+            IncomingStateFile(from: peer, index: index, clusterID: context.options.clusterID, began: context.now.instant))
     }
 
     /// Gives up leadership, and keeps asking the leader for a state file.
@@ -67,10 +67,9 @@ final class StateFileFetcher: NodeComponent {
         guard let leader = replica.raft.leader else { return }
         if let fetching = store.fetching {
             if canComplete(fetching, leader: leader) { return }
-            cancel()
+            store.cancelFetching()
         }
-        let now: Instant = context.now.instant
-        guard now >= retryAt, replica.resync?.takeDueRequest(now: now) == true else { return }
+        guard context.now.instant >= retryAt, replica.takeDueResyncRequest() else { return }
         // A later index also gives the file another name than any of this node's own.
         begin(from: leader, index: replica.machine.appliedIndex.next)
     }
@@ -96,7 +95,7 @@ final class StateFileFetcher: NodeComponent {
         if isOvertaken, replica.resync == nil, !isBeingPublished {
             meets("fetchOvertaken")
             context.log(.info, "the state file is no longer needed")
-            return cancel()
+            return store.cancelFetching()
         }
         if let file = fetching.readBack { return load(file, of: fetching) }
         if fetching.isWhole { return publish(fetching) }
@@ -221,14 +220,8 @@ final class StateFileFetcher: NodeComponent {
         // A resyncing node polls until the leader has written a file.
         let level: LogLine.Level = !retriesAtOnce ? .error : replica.resync == nil ? .info : .debug
         context.log(level, "can't use the state file of node \(fetching.from): \(reason)")
-        cancel()
+        store.cancelFetching()
         if !retriesAtOnce { retryAt = context.now.instant + context.options.stateFiles.retryDelay }
         replica.installFailed(index: fetching.index)
-    }
-
-    private func cancel() {
-        guard let fetching = store.fetching else { return }
-        store.fetching = nil
-        if let writer = fetching.writer { store.discard(writer.name) }
     }
 }

@@ -47,14 +47,14 @@ final class StateFileSaver: NodeComponent {
     func afterProposing() {
         if store.writing == nil && isDue { begin() }
         guard let job = store.writing else {
-            if !store.hasUnsavedEntries { store.isWanted = false }
+            if !store.hasUnsavedEntries { store.dropRequest() }
             return
         }
         if let file = job.readBack { verify(file, of: job) } else { encode(job) }
     }
 
     var activeDeadline: Instant {
-        store.retryAt > context.now.instant && store.writing == nil && (store.isWanted || store.isStateOnlyInMemory)
+        store.isPaused && store.writing == nil && (store.isWanted || store.isStateOnlyInMemory)
             ? store.retryAt : .never
     }
 
@@ -76,26 +76,26 @@ final class StateFileSaver: NodeComponent {
     func saveWithoutDelay() {
         compactor.trim()
         if store.writing != nil || corruptInARow > 0 { return }
-        store.isWanted = store.hasUnsavedEntries
-        store.retryAt = context.now.instant
+        if store.hasUnsavedEntries { store.scheduleFile() } else { store.dropRequest() }
+        store.endPause()
     }
 
     /// If the last file did not fit, gives up the older one to make space. Not on a disk that corrupts what it is given.
     func dropOlderFileIfSaveFailed() {
         if failure == nil || corruptInARow > 0 || store.writing != nil || store.files.count < 2 { return }
         store.discardOldest()
-        store.retryAt = context.now.instant
+        store.endPause()
     }
 
     /// A file of the current state is useless to a node that is about to install another state.
     func cancelForInstall() {
         if store.writing == nil { return }
         meets("installUnderOwnFile")
-        cancel()
+        store.cancelWriting()
     }
 
     func stateWasReplaced(error: String) {
-        store.isWanted = false
+        store.dropRequest()
         failure = nil
         answerClients(error: error)
     }
@@ -104,7 +104,7 @@ final class StateFileSaver: NodeComponent {
 
     private var isDue: Bool {
         if (context.lifecycle.isStopping && !store.isStateOnlyInMemory) || store.fetching?.isWhole == true
-            || context.now.instant < store.retryAt
+            || store.isPaused
         {
             return false
         }
@@ -118,8 +118,8 @@ final class StateFileSaver: NodeComponent {
         let (raft, machine) = (replica.raft, replica.machine)
         guard let record = machine.openView() else {
             // Snapshots hold all the views that there may be.
-            store.retryAt = context.now.instant + .milliseconds(100)
-            store.isWanted = true
+            store.pause(for: .milliseconds(100))
+            store.scheduleFile()
             return
         }
         let header: StateFileHeader = store.header(
@@ -129,10 +129,9 @@ final class StateFileSaver: NodeComponent {
             name: StateFileFormat.fileName(group: replica.id, index: record.appliedIndex), header: header,
             chunkBytes: context.options.stateFiles.chunkBytes)
         check(!store.toDiscard.contains(writer.name), "a new file never reuses the name of a file that awaits removal")
-        store.isWanted = false
         budget.begin(stateBytes: machine.usedMemory)
-        store.writing = StateFileJob(
-            record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant)
+        store.beginWriting(
+            StateFileJob(record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant))
         context.log(.debug, "writing a state file through entry \(record.appliedIndex), \(record.keysTotal) keys")
     }
 
@@ -191,7 +190,6 @@ final class StateFileSaver: NodeComponent {
     // MARK: outcomes
 
     private func succeed(_ job: StateFileJob) {
-        store.writing = nil
         corruptInARow = 0
         failure = nil
         store.add(job)
@@ -209,13 +207,13 @@ final class StateFileSaver: NodeComponent {
     /// - Parameter isCorrupt: the file was written but failed verification. The cause may last and every attempt writes the whole state, so
     ///   the pauses grow.
     private func fail(_ reason: String, isCorrupt: Bool) {
-        cancel()
+        store.cancelWriting()
         corruptInARow = isCorrupt ? corruptInARow + 1 : 0
         let pause: UInt64 = context.options.stateFiles.retryDelay.rawValue << UInt64(min(max(corruptInARow - 1, 0), 6))
-        store.retryAt = context.now.instant + Nanoseconds(pause)
+        store.pause(for: Nanoseconds(pause))
         failure = reason
         // A retry clears the warning once there is space again. A warning about corruption stays until the next regular file.
-        if !isCorrupt { store.isWanted = true }
+        if !isCorrupt { store.scheduleFile() }
         context.log(
             .error,
             (isCorrupt ? "a state file failed verification: " : "a state file could not be written: ")
@@ -223,13 +221,6 @@ final class StateFileSaver: NodeComponent {
         history.lastSucceeded = false
         answerClients(error: "ERR the state file could not be written: \(reason)")
         if verifier.awaitsStateFile { verifier.abort("ERR Error trying to save the state: \(reason)") }
-    }
-
-    private func cancel() {
-        guard let job = store.writing else { return }
-        job.record.cancel()
-        store.writing = nil
-        store.discard(job.writer.name)
     }
 
     private func answerClients(error: String?) {

@@ -56,9 +56,9 @@ final class StateFileSender: NodeComponent {
     private func prepareFile(through index: LogIndex) {
         guard replica.canServe, store.writing == nil else { return }
         if replica.machine.appliedIndex >= index {
-            store.isWanted = true
+            store.scheduleFile()
         } else if replica.raft.lastIndex < index {
-            entries.wantsEmptyEntry = true
+            entries.requestEmptyEntry()
         }
         context.isTurnWanted = true
     }

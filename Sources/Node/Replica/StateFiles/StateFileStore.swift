@@ -22,12 +22,14 @@ final class StateFileStore {
     private(set) var changesAtSave: UInt64 = 0
     /// Why a durable part of the log can't be read; nil if no damage is known (`LogCompactor`).
     private(set) var logDamage: String?
-    var writing: StateFileJob?
-    var fetching: IncomingStateFile?
+    /// The file of this node's own state that is being written or verified (`StateFileSaver`).
+    private(set) var writing: StateFileJob?
+    /// The file that is arriving from another node (`StateFileFetcher`).
+    private(set) var fetching: IncomingStateFile?
     /// A file should be written even though the log is short.
-    var isWanted: Bool = false
+    private(set) var isWanted: Bool = false
     /// No file of this node's own state is begun before this instant.
-    var retryAt: Instant = Instant(nanoseconds: 0)
+    private(set) var retryAt: Instant = Instant(nanoseconds: 0)
 
     init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer) {
         self.context = context
@@ -56,6 +58,9 @@ final class StateFileStore {
     var newest: StateFile? { files.last }
     var newestIndex: LogIndex { files.last?.index ?? .zero }
     var hasUnsavedEntries: Bool { replica.machine.appliedIndex > newestIndex }
+    var isPaused: Bool { context.now.instant < retryAt }
+    /// Whether a file is being written, or has been asked for.
+    var isSaving: Bool { writing != nil || isWanted }
     var writingBytes: Int { writing?.writer.byteCount ?? 0 }
 
     /// The file that the log begins after was found damaged, so this node can't give its state to another.
@@ -82,6 +87,22 @@ final class StateFileStore {
         toDiscard.contains { name in StateFileFormat.stateFile(name).map { $0.index >= index } ?? false }
     }
 
+    // MARK: requests
+
+    /// Asks for a file at once, even during the pause after a failure.
+    func requestFile() {
+        scheduleFile()
+        endPause()
+        context.isTurnWanted = true
+    }
+
+    /// Asks for a file as soon as the current one and the current pause have ended.
+    func scheduleFile() { isWanted = true }
+    func dropRequest() { isWanted = false }
+
+    func pause(for duration: Nanoseconds) { retryAt = context.now.instant + duration }
+    func endPause() { retryAt = context.now.instant }
+
     // MARK: changes
 
     /// A header for a new file: a state file, or the part or manifest of a snapshot.
@@ -95,15 +116,31 @@ final class StateFileStore {
             configuration: configuration)
     }
 
-    /// Asks for a file at once, even during the pause after a failure.
-    func requestFile() {
-        isWanted = true
-        retryAt = context.now.instant
-        context.isTurnWanted = true
+    /// The new file satisfies all requests so far.
+    func beginWriting(_ job: StateFileJob) {
+        check(writing == nil, "one state file is written at a time")
+        writing = job
+        isWanted = false
     }
 
-    /// Adds a verified file of this node's own state; it replaces the oldest.
+    func cancelWriting() {
+        guard let job = writing.take() else { return }
+        job.record.cancel()
+        discard(job.writer.name)
+    }
+
+    func beginFetching(_ file: IncomingStateFile) {
+        check(fetching == nil, "one state file is fetched at a time")
+        fetching = file
+    }
+
+    func cancelFetching() {
+        if let writer = fetching.take()?.writer { discard(writer.name) }
+    }
+
+    /// Adds the file that was being written, now that it is verified. It replaces the oldest.
     func add(_ job: StateFileJob) {
+        writing = nil
         check(newest.map { $0.index < job.file.index } ?? true, "a new state file has a higher index than the last")
         logMark = job.logMark
         changesAtSave = job.changes
@@ -112,8 +149,9 @@ final class StateFileStore {
         discardUnusable(except: job.file.name)
     }
 
-    /// Replaces all files with one that was installed. The log no longer continues the earlier ones.
+    /// Replaces all files with the fetched one, which was installed. The log no longer continues the earlier ones.
     func replaceAll(with file: StateFile) {
+        fetching = nil
         toDiscard += files.map(\.name)
         files = [file]
         discardUnusable(except: file.name)
@@ -156,7 +194,7 @@ final class StateFileStore {
     func noteLogDamage(_ reason: String) {
         if logDamage != nil { return }
         logDamage = reason
-        retryAt = context.now.instant
+        endPause()
         context.log(
             .error,
             "\(reason). The node continues from its in-memory state and writes a state file to replace this part of the log; don't "

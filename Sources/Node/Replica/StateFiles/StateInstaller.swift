@@ -80,7 +80,7 @@ final class StateInstaller: NodeComponent {
             "this node's data has diverged: \(reason). It refuses commands until it has resynced from the leader. "
                 + "Check this machine's RAM and disk")
         beginResync()
-        replica.resync?.markDiverged(reason)
+        replica.noteDivergence(reason)
         disk.log.append(isDiverged: true)
         disk.noteAppend()
     }
@@ -88,7 +88,7 @@ final class StateInstaller: NodeComponent {
     /// Stops everything that uses the state machine.
     private func beginResync() {
         if replica.resync != nil { return }
-        replica.resync = Resync()
+        replica.beginResync()
         if replica.machine.isSuspended {
             replica.machine.dropSuspended()
             replica.sink.scriptWasDropped()
@@ -121,7 +121,7 @@ final class StateInstaller: NodeComponent {
         let machine: StateMachine = replica.machine
         // A snapshot part that is being written would keep the keys alive anyway.
         if machine.openViews > 0 { return false }
-        replica.resync?.freeKeys(of: machine)
+        replica.freeKeysForResync()
         machine.freeDropped()
         if machine.hasDropped { context.isTurnWanted = true }
         return !machine.hasDropped
@@ -135,7 +135,6 @@ final class StateInstaller: NodeComponent {
 
     func install(_ fetching: IncomingStateFile, _ machine: StateMachine) {
         guard let file = fetching.file else { unreachable("an installed file is complete") }
-        store.fetching = nil
         replica.installed(file, configuration: fetching.writer?.header.configuration)
         // After the log's new base: from then on no start can use the diverged files.
         disk.log.append(isDiverged: false)
