@@ -138,7 +138,7 @@ final class NodeComponents {
             local)
         let runningTransaction = RunningTransaction(context, replica, clients, monitors, recorder, tracker, local)
         replies = ClientReplies(
-            context, replica, proposer, clients, monitors, recorder, subscribers, blocked, tracker, authenticator, deliveries,
+            context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
             readServer, runningTransaction)
         let busyScript = BusyScriptCommands(context, replica, scripts, clients, recorder, transactions, readServer)
         let admission = CommandAdmission(

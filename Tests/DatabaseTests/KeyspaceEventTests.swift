@@ -1,7 +1,8 @@
 import Base
 import Commands
-import Database
 import Testing
+
+@testable import Database
 
 /// Keyspace events (`notify-keyspace-events`). Tests/peers/keyspace_events.py compares each command's events with Redis.
 @Suite struct KeyspaceEventTests {

@@ -6,9 +6,9 @@
     @usableFromInline package var work = 0
     /// Whether the current event-loop iteration has run long by the node's clock. It only ends a time slice and never affects
     /// results.
-    package var isTurnLong: (() -> Bool)?
+    package internal(set) var isTurnLong: (() -> Bool)?
     /// Called before compiling or running, where a single step may take long. It never affects results.
-    package var willWork: (() -> Void)?
+    package internal(set) var willWork: (() -> Void)?
 
     /// Charges for elements that a search skipped.
     @inlinable package mutating func passed(elements: Int) { work &+= elements }

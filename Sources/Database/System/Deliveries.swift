@@ -30,9 +30,9 @@ package final class Deliveries {
     }
 
     /// Whether a local client is running MONITOR, and so sees the commands that scripts call.
-    package var showsCalls = false
+    var showsCalls = false
     /// The node incarnation whose connections get deliveries; nil for none.
-    package var audience: (owner: NodeID, incarnation: Incarnation)?
+    var audience: (owner: NodeID, incarnation: Incarnation)?
     /// The deliveries in order of creation.
     package private(set) var list: [Delivery] = []
     /// The data that the deliveries refer to.

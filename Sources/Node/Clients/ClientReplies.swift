@@ -17,7 +17,6 @@ final class ClientReplies: ReplySink {
     private let replica: Replica
     private let proposer: Proposer
     private let clients: ClientTable
-    private let monitors: MonitorFeed
     private let recorder: CommandRecorder
     private let subscribers: Subscribers
     private let blocked: BlockedClients
@@ -30,7 +29,7 @@ final class ClientReplies: ReplySink {
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ monitors: MonitorFeed,
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
         _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
         _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction
     ) {
@@ -38,7 +37,6 @@ final class ClientReplies: ReplySink {
         self.replica = replica
         self.proposer = proposer
         self.clients = clients
-        self.monitors = monitors
         self.recorder = recorder
         self.subscribers = subscribers
         self.blocked = blocked
@@ -204,8 +202,6 @@ final class ClientReplies: ReplySink {
 
     func stateMachineReplaced(_ old: StateMachine) {
         let machine: StateMachine = replica.machine
-        monitors.configure(machine)
-        machine.reportsChanges = old.reportsChanges
         // This node has not seen what changed in between.
         tracker.invalidateAll()
         closeClientsWithUnknownReplies(machine)

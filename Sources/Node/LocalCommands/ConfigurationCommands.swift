@@ -118,7 +118,7 @@ struct ConfigurationCommands: LocalCommandFamily {
     private func configResetStat() {
         recorder.flush()
         context.statistics.resetCounters()
-        machine.execution.statistics = DatabaseStatistics()
+        machine.resetStatistics()
         connection.writer.ok()
     }
 

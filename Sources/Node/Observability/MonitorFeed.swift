@@ -24,20 +24,19 @@ final class MonitorFeed {
         if connection.isMonitor { return }
         connection.isMonitor = true
         monitors.insert(connection.id)
-        configure(replica.machine)
+        monitorsChanged()
     }
 
     func remove(_ connection: ClientConnection) {
         if !connection.isMonitor { return }
         connection.isMonitor = false
         monitors.remove(connection.id)
-        configure(replica.machine)
+        monitorsChanged()
     }
 
-    /// Makes a state machine report the commands that scripts call, if there is a monitor.
-    func configure(_ machine: StateMachine) {
+    private func monitorsChanged() {
         isActive = !monitors.isEmpty
-        machine.execution.deliveries.showsCalls = isActive
+        replica.reportScriptCalls(isActive)
     }
 
     /// Administrative commands and passwords are not shown.

@@ -7,7 +7,8 @@ import Storage
 @inline(never)
 func inPlace<Value, Answer>(_ value: inout Value, _ question: (inout Value) -> Answer) -> Answer { question(&value) }
 
-/// This node's Raft instance and state machine. Other components can read both, but Raft changes only through the methods here.
+/// This node's Raft instance and state machine. Other components can read both, but Raft and the state machine's local settings
+/// change only through the methods here.
 final class Replica: NodeComponent {
     let id: GroupID = .first
     /// Set once during start-up; the node owns it.
@@ -16,6 +17,8 @@ final class Replica: NodeComponent {
     private let disk: Disk
     private(set) var raft: Raft
     private(set) var machine: StateMachine
+    /// They outlive a state machine that a state file replaces.
+    private var localSettings: LocalSettings
     /// The commands of the cluster's current version.
     private(set) var table: CommandTable
     private(set) var followedVersion: ClusterVersion = .first
@@ -35,6 +38,7 @@ final class Replica: NodeComponent {
         self.disk = disk
         self.raft = raft
         self.machine = machine
+        localSettings = LocalSettings(owner: context.id, incarnation: context.incarnation)
         table = context.options.commands
     }
 
@@ -98,6 +102,21 @@ final class Replica: NodeComponent {
         new.execution.origin.clock.continueReads(of: machine.execution.origin.clock)
         machine = new
         resync = nil
+    }
+
+    /// Gives a state machine that was just loaded this node's settings.
+    func configureNewMachine() { machine.configure(localSettings) }
+
+    /// Has the state machine report changed keys, for clients with client-side caching.
+    func reportChanges(_ isOn: Bool) {
+        localSettings.reportsChanges = isOn
+        machine.configure(localSettings)
+    }
+
+    /// Has the state machine report the commands that scripts call, for MONITOR.
+    func reportScriptCalls(_ isOn: Bool) {
+        localSettings.showsCalls = isOn
+        machine.configure(localSettings)
     }
 
     /// Switches to the state machine's cluster version. Returns false, and makes the node exit, if this release does not support it.

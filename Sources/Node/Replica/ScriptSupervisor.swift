@@ -32,9 +32,11 @@ final class ScriptSupervisor: NodeComponent {
 
     /// Makes the scripts of a state machine pause by the driver's clock too, and send busy keepalives during long steps.
     func meterScripts(of machine: StateMachine) {
-        machine.execution.scriptMeter.willWork = { [unowned keepalive] in keepalive.startOncePerTurn() }
-        guard let clock = context.options.scriptClock else { return }
-        machine.execution.scriptMeter.isTurnLong = { [unowned context] in clock() > context.now.instant + NodeOptions.scriptTime }
+        var isTurnLong: (() -> Bool)?
+        if let clock = context.options.scriptClock {
+            isTurnLong = { [unowned context] in clock() > context.now.instant + NodeOptions.scriptTime }
+        }
+        machine.meterScripts(willWork: { [unowned keepalive] in keepalive.startOncePerTurn() }, isTurnLong: isTurnLong)
     }
 
     /// Call before entries are applied.

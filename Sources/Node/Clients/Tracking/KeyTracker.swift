@@ -45,7 +45,7 @@ final class KeyTracker: NodeComponent {
             connection.tracking = tracking
             if clientCount == 0 { keys = TrackingTable(seed: context.random.next()) }
             clientCount += 1
-            replica.machine.reportsChanges = true
+            replica.reportChanges(true)
         }
         tracking.options = options
         tracking.redirection = redirection
@@ -67,7 +67,7 @@ final class KeyTracker: NodeComponent {
         clientCount -= 1
         if clientCount > 0 { return }
         keys.removeAll()
-        replica.machine.reportsChanges = false
+        replica.reportChanges(false)
     }
 
     /// Tells each new leader whether this node has tracking clients, which need to hear of commits at once.

@@ -50,7 +50,7 @@ final class StateInstaller: NodeComponent {
         // Recovery has set this already if it stopped inside a script.
         if !machine.isSuspended { machine.awaitOrders(afterEach: context.options.scriptQuota) }
         absentNodes.trackRemovedNodes()
-        machine.execution.deliveries.audience = (context.id, context.incarnation)
+        replica.configureNewMachine()
     }
 
     // MARK: divergence
