@@ -131,7 +131,8 @@ final class NodeComponents {
         shutdown = Shutdown(
             context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view)
         local = LocalCommands(
-            view, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors, recorder, pause,
+            view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
+            recorder, pause,
             subscribers, tracker, denials, authenticator, transactions, writes, shutdown)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,

@@ -23,7 +23,7 @@ extension LocalCommandFamily {
     var machine: StateMachine { node.replica.machine }
     var raft: Raft { node.replica.raft }
 
-    func replyError(_ text: String) { node.clients.replyError(connection, text) }
+    func replyError(_ text: String) { node.replyError(connection, text) }
 
     /// Replies with human-readable text.
     func reply(_ text: String) {

@@ -5,6 +5,7 @@ import RESP
 /// Routes each command that the node answers itself to its family.
 final class LocalCommands: ScriptNode {
     private let view: NodeView
+    private let archive: SnapshotArchive
     private let replica: Replica
     private let raft: RaftDriver
     private let store: StateFileStore
@@ -31,13 +32,15 @@ final class LocalCommands: ScriptNode {
     private let scratch: Arguments = Arguments()
 
     init(
-        _ view: NodeView, _ replica: Replica, _ raft: RaftDriver, _ store: StateFileStore, _ saver: StateFileSaver,
+        _ view: NodeView, _ archive: SnapshotArchive, _ replica: Replica, _ raft: RaftDriver, _ store: StateFileStore,
+        _ saver: StateFileSaver,
         _ verifier: ReloadVerifier, _ budget: BackgroundBudget, _ snapshots: SnapshotCoordinator, _ parts: SnapshotPartWriter,
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
         _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ shutdown: Shutdown
     ) {
         self.view = view
+        self.archive = archive
         self.replica = replica
         self.raft = raft
         self.store = store
@@ -111,7 +114,7 @@ final class LocalCommands: ScriptNode {
         case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:
             SnapshotCommands(
-                call: call, driver: raft, budget: budget, snapshots: snapshots, archive: view.archive, parts: parts,
+                call: call, driver: raft, budget: budget, snapshots: snapshots, archive: archive, parts: parts,
                 downloads: downloads
             ).run(local)
         }

@@ -3,8 +3,8 @@ import Consensus
 import Database
 import Storage
 
-/// A node as INFO, the metrics, the dashboard and the local commands see it. It is meant for reading: a command that changes a component
-/// is given that component explicitly. Only the context and the state machine's local settings are changed through it.
+/// A node as INFO, the metrics, the dashboard and the local commands see it. Its components are `ReadOnly`: a command that changes
+/// one is given that component explicitly. The exceptions are the context and `replyError`.
 final class NodeView {
     /// A node that takes clients, at the address that one client can reach.
     struct ServingNode {
@@ -15,27 +15,28 @@ final class NodeView {
     }
 
     let context: NodeContext
-    let disk: Disk
-    let transport: PeerTransport
-    let replica: Replica
-    let proposer: Proposer
-    let digests: DigestCheck
-    let store: StateFileStore
-    let saver: StateFileSaver
-    let space: DiskSpace
-    let archive: SnapshotArchive
-    let time: ClusterTime
-    let rejoin: RejoinGuard
-    let membership: Membership
-    let memory: MemoryManager
-    let clients: ClientTable
-    let pause: ClientPause
-    let subscribers: Subscribers
-    let blocked: BlockedClients
-    let tracker: KeyTracker
+    let disk: ReadOnly<Disk>
+    let transport: ReadOnly<PeerTransport>
+    let replica: ReadOnly<Replica>
+    let proposer: ReadOnly<Proposer>
+    let digests: ReadOnly<DigestCheck>
+    let store: ReadOnly<StateFileStore>
+    let saver: ReadOnly<StateFileSaver>
+    let space: ReadOnly<DiskSpace>
+    let archive: ReadOnly<SnapshotArchive>
+    let time: ReadOnly<ClusterTime>
+    let rejoin: ReadOnly<RejoinGuard>
+    let membership: ReadOnly<Membership>
+    let memory: ReadOnly<MemoryManager>
+    let clients: ReadOnly<ClientTable>
+    let pause: ReadOnly<ClientPause>
+    let subscribers: ReadOnly<Subscribers>
+    let blocked: ReadOnly<BlockedClients>
+    let tracker: ReadOnly<KeyTracker>
     let describer: ClientDescriber
-    let users: UserDirectory
-    let recorder: CommandRecorder
+    let users: ReadOnly<UserDirectory>
+    let recorder: ReadOnly<CommandRecorder>
+    private let clientTable: ClientTable
 
     init(
         _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
@@ -45,27 +46,28 @@ final class NodeView {
         _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder
     ) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.proposer = proposer
-        self.digests = digests
-        self.store = store
-        self.saver = saver
-        self.space = space
-        self.archive = archive
-        self.time = time
-        self.rejoin = rejoin
-        self.membership = membership
-        self.memory = memory
-        self.clients = clients
-        self.pause = pause
-        self.subscribers = subscribers
-        self.blocked = blocked
-        self.tracker = tracker
+        self.disk = ReadOnly(disk)
+        self.transport = ReadOnly(transport)
+        self.replica = ReadOnly(replica)
+        self.proposer = ReadOnly(proposer)
+        self.digests = ReadOnly(digests)
+        self.store = ReadOnly(store)
+        self.saver = ReadOnly(saver)
+        self.space = ReadOnly(space)
+        self.archive = ReadOnly(archive)
+        self.time = ReadOnly(time)
+        self.rejoin = ReadOnly(rejoin)
+        self.membership = ReadOnly(membership)
+        self.memory = ReadOnly(memory)
+        self.clients = ReadOnly(clients)
+        self.pause = ReadOnly(pause)
+        self.subscribers = ReadOnly(subscribers)
+        self.blocked = ReadOnly(blocked)
+        self.tracker = ReadOnly(tracker)
         self.describer = describer
-        self.users = users
-        self.recorder = recorder
+        self.users = ReadOnly(users)
+        self.recorder = ReadOnly(recorder)
+        clientTable = clients
     }
 
     var id: NodeID { context.id }
@@ -89,6 +91,9 @@ final class NodeView {
 
     /// The voters that this node is connected to, and itself if it votes.
     var connectedVoterCount: Int { replica.raft.configuration.voters.count { $0 == id || transport.openLink(to: $0) != nil } }
+
+    /// Answers a local command with an error, and counts it.
+    func replyError(_ connection: ClientConnection, _ text: String) { clientTable.replyError(connection, text) }
 
     // MARK: nodes that take clients
 

@@ -138,7 +138,7 @@ final class FigureSource {
     var machine: StateMachine { node.replica.machine }
     var raft: Raft { node.replica.raft }
     var log: WriteAheadLog { node.disk.log }
-    var files: StateFileStore { node.store }
+    var files: ReadOnly<StateFileStore> { node.store }
     var saves: StateFileSaver.SaveHistory { node.saver.history }
     var statistics: NodeStatistics { node.context.statistics }
     var driver: DriverStatistics { node.context.driverStatistics }
