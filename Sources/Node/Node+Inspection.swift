@@ -56,6 +56,15 @@ extension Node {
         components.transport[node].map { $0.memory.run == $0.incarnation && $0.memory.run > earlier } ?? false
     }
 
+    /// Sends a frame as part of the channel to a peer, between two events. False if no link to it is open.
+    package func send(_ type: PeerFrameType, _ payload: [UInt8], to peer: NodeID, into effects: inout NodeEffects) -> Bool {
+        guard let link = components.transport.openLink(to: peer) else { return false }
+        swap(&context.effects, &effects)
+        defer { swap(&context.effects, &effects) }
+        components.transport.sendCounted(type, to: peer, on: link) { $0.append(payload) }
+        return true
+    }
+
     // MARK: clients
 
     /// Gives a new connection the state that it has after a read index, so that a scenario controls the turn of its first command.
@@ -86,10 +95,5 @@ extension Node {
     package var channelEvents: [ChannelEvent]? {
         _read { yield context.channelEvents }
         _modify { yield &context.channelEvents }
-    }
-
-    package var framesToSendFirst: [(to: NodeID, type: PeerFrameType, payload: [UInt8])] {
-        get { components.snapshots.framesToSendFirst }
-        set { components.snapshots.framesToSendFirst = newValue }
     }
 }

@@ -91,6 +91,8 @@ final class Machine {
     var isGone = false
     /// Whether it has the next release.
     var isUpgraded = false
+    /// Frames that were in flight in the cut that the run continues from. They are sent in the turn in which their link opens.
+    var framesOfCut: [StartingPoint.Frame] = []
     /// The last value of `generation` at which its disk was full.
     var diskWasFullIn: UInt64 = 0
 

@@ -56,11 +56,7 @@ final class NodeDriver: Component {
                 options: nodeOptions, identity: machine.identity, recovering: machine.disk, now: now,
                 entropy: machine.random.next(), into: &machine.effects)
             checkers.snapshots.attach(node, on: machine)
-            if let startingPoint, machine.generation == 1 {
-                node.framesToSendFirst = startingPoint.frames.filter { $0.from == machine.id }.map {
-                    ($0.to, $0.type, $0.payload)
-                }
-            }
+            machine.framesOfCut = machine.generation == 1 ? startingPoint?.frames.filter { $0.from == machine.id } ?? [] : []
             machine.node = node
             if options.planted == nil { node.readsServed = [] }
         } catch {
@@ -121,6 +117,7 @@ final class NodeDriver: Component {
         if limit < inputs.count { inputs.removeFirst(limit) } else { inputs.clear() }
         if !machine.inbox.isEmpty { inputs += machine.inbox }
         machine.inbox = consume inputs
+        machine.framesOfCut = machine.framesOfCut.filter { !node.send($0.type, $0.payload, to: $0.to, into: &machine.effects) }
         node.handle(.turnEnded, now: now, into: &machine.effects)
         try checkers.snapshots.observeChannels(machine)
         if !isAsked { try checkers.budgets.checkPushLatency(at: machine, node) }

@@ -19,8 +19,6 @@ final class SnapshotCoordinator: NodeComponent {
     private var isExecutingEffects: Bool = false
     /// Parts that were recorded in the middle of a script. Their view of the database is taken when its entry is applied.
     private var deferred: [(id: SnapshotID, state: LocalState, part: SnapshotPart?)] = []
-    /// For simulations that continue from a cut: its in-flight frames, to be sent first on the first link to each node.
-    var framesToSendFirst: [(to: NodeID, type: PeerFrameType, payload: [UInt8])] = []
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
@@ -49,11 +47,6 @@ final class SnapshotCoordinator: NodeComponent {
     func channelOpened(to peer: NodeID, incarnation: Incarnation, on link: PeerLink) {
         context.channelEvents?.append(.opened(link.id))
         update { $0.channelOpened(peer, incarnation: incarnation, now: context.now.instant) }
-        guard transport.links[link.id.rawValue] != nil else { return }
-        for frame in framesToSendFirst where frame.to == peer {
-            transport.sendCounted(frame.type, to: peer, on: link) { $0.append(frame.payload) }
-        }
-        framesToSendFirst.removeAll { $0.to == peer }
     }
 
     func channelClosed(to peer: NodeID) { update { $0.channelClosed(peer, now: context.now.instant) } }
