@@ -195,7 +195,7 @@ package enum CommandBatch {
 
     /// Skips an item and returns its database and its likely key, for prefetching: the first argument after the name, or the
     /// third for EVAL, FCALL and their variants. Nil at the end, or if the item has no arguments or many.
-    static func skipItem(_ source: inout ByteReader, end: Int) -> (database: Int, key: ByteView)? {
+    static func skipItem(_ source: inout ByteReader, end: Int, scriptCalls: ScriptCallFilter) -> (database: Int, key: ByteView)? {
         var reader: ByteReader = source
         guard reader.offset < end, let (first, _) = itemStart(&reader), reader.inlinedVariable() != nil,
             let count = reader.inlinedVariable(), count > 1, count <= 12
@@ -210,11 +210,7 @@ package enum CommandBatch {
         }
         guard skipped <= end - reader.offset else { return nil }
         let words = reader.view.slice(reader.offset, skipped)
-        if count > 3, key.offset >= 4, case let name = words.slice(0, 4),
-            name.equalsIgnoringCase("eval") || name.equalsIgnoringCase("fcal")
-        {
-            key = scriptKey
-        }
+        if count > 3 && scriptCalls.matches(words.slice(0, key.offset)) { key = scriptKey }
         source.offset = reader.offset + skipped
         return (Int(first & 0xF), words.slice(key.offset, key.count))
     }

@@ -23,9 +23,10 @@ extension StateMachine {
     /// items.
     func warm(_ entry: inout OpenEntry) {
         var (reader, end) = (entry.reader, entry.batchEnd)
+        let scriptCalls: ScriptCallFilter = table.scriptCalls
         warmKeys {
             if reader.offset >= end, let batch = CommandBatch.batchHeader(&reader) { end = reader.offset + batch.byteCount }
-            guard let found = CommandBatch.skipItem(&reader, end: end) else { return nil }
+            guard let found = CommandBatch.skipItem(&reader, end: end, scriptCalls: scriptCalls) else { return nil }
             entry.warmedEnd = reader.offset
             return found
         }

@@ -22,6 +22,7 @@ package final class CommandTable: Sendable {
     package let commands: [Command]
     /// Number of commands and subcommands; every `Command.index` is below it.
     package let indexCount: Int
+    let scriptCalls: ScriptCallFilter
     private let map: NameMap
     /// The complete table, if this one is restricted to an older cluster version.
     private let whole: CommandTable?
@@ -57,6 +58,7 @@ package final class CommandTable: Sendable {
         self.makeScriptRunner = makeScriptRunner
         self.makeFirstUsers = makeFirstUsers
         indexCount = index
+        scriptCalls = ScriptCallFilter(commands)
         (map, subcommandMaps) = maps(at: newest)
         earlier = (0..<newest).map(maps)
         whole = nil
@@ -66,6 +68,7 @@ package final class CommandTable: Sendable {
     private init(_ table: CommandTable, _ maps: Maps) {
         commands = table.commands
         indexCount = table.indexCount
+        scriptCalls = table.scriptCalls
         (map, subcommandMaps) = maps
         whole = table
         earlier = []
