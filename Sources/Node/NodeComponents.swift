@@ -55,6 +55,7 @@ final class NodeComponents {
     let local: LocalCommands
     let readServer: ReadServer
     let replies: ClientReplies
+    let admission: CommandAdmission
     let dispatcher: Dispatcher
     let connections: ConnectionEvents
     let keepalives: Keepalives
@@ -142,7 +143,7 @@ final class NodeComponents {
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
             readServer, runningTransaction)
         let busyScript = BusyScriptCommands(context, replica, scripts, clients, recorder, transactions, readServer)
-        let admission = CommandAdmission(
+        admission = CommandAdmission(
             context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript)
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(

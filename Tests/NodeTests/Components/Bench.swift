@@ -8,10 +8,10 @@ import Storage
 
 @testable import Node
 
-/// The lowest-level components of one node of three, without a `Node`, peers or a disk. A test builds the component under test on
-/// top of them.
+/// The components of one node of three, without a `Node`, peers or a disk. No turn runs: a test calls the component that it is about.
 final class Bench: PeerTransportDelegate {
     let context: NodeContext
+    let components: NodeComponents
     let disk: Disk
     let transport: PeerTransport
     let replica: Replica
@@ -19,6 +19,8 @@ final class Bench: PeerTransportDelegate {
     let proposer: Proposer
     let clients: ClientTable
     let recovered: RecoveredNode
+    /// Takes the place of the clients after `recordReplies`.
+    let sink: RecordingSink = RecordingSink()
     /// Events reported by the transport.
     var frames: [PeerFrameType] = []
     var endedLinks: [NodeID] = []
@@ -32,15 +34,10 @@ final class Bench: PeerTransportDelegate {
         recovered = try RecoveredNode(MiniCluster.Disk(), options: options, identity: identity, marker: nil) { _, _ in }
         context = NodeContext(options: options, incarnation: Incarnation(10), now: now, random: RandomGenerator(seed: 1))
         context.lifecycle.isIncarnationDurable = true
-        disk = Disk(context, log: recovered.log)
-        transport = PeerTransport(context)
-        let raft = Raft(
-            options: options.raft, configuration: Configuration(voters: members.map(\.id)), recovered: recovered.raftState,
-            now: now, random: 1)
-        replica = Replica(context, disk, raft: raft, machine: recovered.machine)
-        entries = EntryBuilder(context, transport, replica)
-        proposer = Proposer(context, transport, replica, entries)
-        clients = ClientTable(context)
+        components = NodeComponents(context, recovered, marker: nil)
+        (disk, transport, replica) = (components.disk, components.transport, components.replica)
+        (entries, proposer, clients) = (components.entries, components.proposer, components.clients)
+        replica.configureNewMachine()
         transport.delegate = self
         for member in members where member.id != options.id {
             let memory = disk.log.memory(of: member.id)

@@ -1,0 +1,97 @@
+import Base
+import Database
+import RESP
+import Testing
+
+@testable import Node
+
+@Suite struct SubscribersTests {
+    private static let message: String = "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n"
+
+    private let bench: Bench
+    private let subscribers: Subscribers
+
+    init() throws {
+        bench = try Bench()
+        subscribers = bench.components.subscribers
+    }
+
+    private func push(to connection: ClientConnection) {
+        Array(Self.message.utf8).withView { subscribers.push($0, to: connection.id.rawValue) }
+    }
+
+    private func setOutputLimits(_ limits: String) throws {
+        let position: Int = try #require(bench.context.configuration.position("client-output-buffer-limit"))
+        bench.context.configuration.set("normal 0 0 0 slave 0 0 0 pubsub \(limits)", at: position)
+    }
+
+    @Test func aRESP3ClientGetsMessagesAsPushes() {
+        let (two, three) = (bench.connect(1), bench.connect(2))
+        three.version = .three
+        for connection in [two, three] { push(to: connection) }
+        #expect(two.output.view.text == Self.message && three.output.view.text == ">" + Self.message.dropFirst())
+        #expect(bench.context.effects.clientOutput == [two.id, three.id])
+    }
+
+    @Test func aSubscriberWhoseCopyDoesNotFitIntoMemoryIsClosed() {
+        let (first, second) = (bench.connect(1), bench.connect(2))
+        bench.clients.setMemoryLimit(Self.message.utf8.count)
+        for connection in [first, second] { push(to: connection) }
+        #expect(!first.isClosing && second.isClosing && second.hasLostOutput && second.output.isEmpty)
+        // The limit is for the messages of one turn.
+        bench.clients.finishTurn()
+        push(to: first)
+        #expect(first.output.view.text == Self.message + Self.message)
+    }
+
+    /// If it stayed connected without the invalidation, it would keep serving the old value from its cache.
+    @Test(arguments: [true, false]) func aTrackingClientIsClosedIfItsInvalidationDoesNotFitIntoMemory(fits: Bool) throws {
+        let invalidation: String = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"
+        bench.joinCluster()
+        let (connection, tracker, (command, arguments)) = (bench.connect(), bench.components.tracker, bench.command("GET k"))
+        connection.version = .three
+        tracker.start(connection, options: [], redirection: 0, prefixes: [])
+        tracker.noteRead(command, arguments, by: connection)
+        bench.clients.setMemoryLimit(invalidation.utf8.count - (fits ? 0 : 1))
+        try bench.execute("SET k new")
+        #expect(connection.output.view.text == (fits ? invalidation : ""))
+        #expect(bench.context.effects.closeClients.map(\.afterOutput) == (fits ? [] : [false]))
+    }
+
+    @Test func theHardLimitClosesASubscriberUnlessTheNodeHoldsItsOutput() throws {
+        try setOutputLimits("\(Self.message.utf8.count) 0 0")
+        let connection = bench.connect()
+        bench.components.gate.hold()
+        for _ in 0..<2 { push(to: connection) }
+        #expect(!connection.isClosing)
+        bench.components.gate.release()
+        push(to: connection)
+        #expect(connection.isClosing && connection.output.isEmpty && bench.context.statistics.clientsClosedForOutput == 1)
+    }
+
+    @Test func theSoftLimitClosesASubscriberAfterItsTime() throws {
+        try setOutputLimits("0 1 2")
+        let connection = bench.connect()
+        push(to: connection)
+        bench.pass(milliseconds: 2_000)
+        push(to: connection)
+        #expect(!connection.isClosing)
+        bench.pass(milliseconds: 1)
+        push(to: connection)
+        #expect(connection.isClosing)
+    }
+
+    @Test func noMessageIsDeliveredBetweenRESETAndItsLogEntry() {
+        bench.joinCluster()
+        let connection = bench.connect()
+        subscribers.noteCommand(bench.command("SUBSCRIBE c").0, of: connection)
+        subscribers.reset(connection)
+        push(to: connection)
+        #expect(connection.output.isEmpty)
+        bench.proposer.sendToLeader()
+        bench.commit(bench.proposer.queue.batches[0].bytes)
+        bench.components.applier.applyCommitted()
+        push(to: connection)
+        #expect(connection.output.view.text == Self.message)
+    }
+}
