@@ -43,6 +43,7 @@ struct Request: Sendable {
             "kvdiff --mode \(mode.rawValue) --seed \(options.seed) --first \(number) --sequences 1 --length \(options.length)"
         if let family = options.family { text += " --family \(family)" }
         if options.includesFieldDeadlines { text += " --field-ttls" }
+        if let peer = options.newerPeer { text += " --newer-commands \(peer.rawValue)" }
         if isMultiClient { text += " --multi-client" }
         if isSelfTest { text += " --self-test" }
         return text

@@ -66,7 +66,7 @@ struct Worker {
         }
         let peer = try RemoteSubject([assignment.peer], isPeer: true)
         // HLEN counts expired hash fields until Redis removes them.
-        if request.options.includesFieldDeadlines { peer.pauseMicroseconds = 30_000 }
+        if request.options.includesFieldDeadlines || request.options.newerPeer != nil { peer.pauseMicroseconds = 30_000 }
         run = PairRun(coracle: coracle, peer: peer)
         if request.isSelfTest { run.injectedBug = InjectedBug.lengths }
     }

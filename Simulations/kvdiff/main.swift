@@ -138,6 +138,12 @@ func main() -> Int32 {
     }
     let fieldTTLs = Flag(
         "field-ttls", help: "Also test HEXPIRE and related commands. Needs Redis 7.4 or newer.")
+    let newerPeer = Option<String>(
+        "newer-commands", placeholder: "redis|valkey",
+        help: "Also test the commands and options of Redis 8.8 or Valkey 9.1. The peer must be that server."
+    ) {
+        NewerPeer(rawValue: $0) == nil ? "redis or valkey" : nil
+    }
     let selfTest = Flag("self-test", help: "Corrupt some replies on purpose. Exits with 0 if that is detected, and 1 if not.")
     let multiClient = Flag(
         "multi-client",
@@ -150,7 +156,9 @@ func main() -> Int32 {
         "kvdiff", abstract: "Runs generated commands against Coracle and a real Redis and compares every reply.",
         discussion: "Exit codes: 0 no unexpected differences, 1 a sequence failed, 64 usage error, 69 a server is unavailable.",
         version: Version.line(program: "kvdiff"),
-        declares: [sequences, length, seed, first, jobs, family, mode, peer, fieldTTLs, selfTest, multiClient, json, pages],
+        declares: [
+            sequences, length, seed, first, jobs, family, mode, peer, fieldTTLs, newerPeer, selfTest, multiClient, json, pages,
+        ],
         action: 0)
     switch tool.parse(CommandLine.arguments.dropFirst().map { currentFlagName($0) }) {
     case .message(let text):
@@ -174,6 +182,7 @@ func main() -> Int32 {
         request.mode = values[mode]
         request.peer = values[ifGiven: peer].flatMap { Address($0) }
         request.options.includesFieldDeadlines = values[fieldTTLs]
+        request.options.newerPeer = values[ifGiven: newerPeer].flatMap { NewerPeer(rawValue: $0) }
         request.isSelfTest = values[selfTest]
         request.isJSON = values[json]
         request.isMultiClient = values[multiClient]

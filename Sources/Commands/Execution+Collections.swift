@@ -68,6 +68,8 @@ extension Execution {
         var cursor: UInt64
         var count = 10
         var pattern: ByteView?
+        /// NOVALUES of HSCAN.
+        var omitsValues: Bool = false
     }
 
     /// The cursor at argument 2. Returns nil after replying with an error.
@@ -78,7 +80,7 @@ extension Execution {
     }
 
     /// The options of a scan from argument 3 on. Returns nil after replying with an error.
-    func scanOptions(cursor: UInt64) -> CollectionScan? {
+    func scanOptions(cursor: UInt64, allowsNoValues: Bool = false) -> CollectionScan? {
         var scan = CollectionScan(cursor: cursor)
         var index = 3
         while index < arguments.count {
@@ -94,13 +96,24 @@ extension Execution {
                 // A lone `*` also matches the empty element, which a glob pattern does not.
                 let pattern = arguments[index + 1]
                 scan.pattern = pattern.count == 1 && pattern[0] == UInt8(ascii: "*") ? nil : pattern
+            } else if allowsNoValues && isNoValuesOption(word) {
+                scan.omitsValues = true
+                index += 1
+                continue
             } else {
-                syntaxError()
+                rejectScanOption(word)
                 return nil
             }
             index += 2
         }
         return scan
+    }
+
+    private func isNoValuesOption(_ word: ByteView) -> Bool { clusterVersion >= .fifth && word.equalsIgnoringCase("novalues") }
+
+    /// Replies to an option that is incomplete, or that this scan command doesn't have.
+    func rejectScanOption(_ word: ByteView) {
+        if isNoValuesOption(word) { reply.error("ERR NOVALUES option can only be used in HSCAN") } else { syntaxError() }
     }
 
     /// Replies to a scan of an absent key.

@@ -245,7 +245,9 @@ final class ScriptHost {
             writers.two.error(text: Execution.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
         }
         commandCost = 120
-        if !command.flags.contains(.fast) || reply.count > 256 { count(work, of: command, execution) }
+        // Redis flags some commands `fast` although their work grows with the data (DIGEST). They count that work themselves.
+        let hasCounted: Bool = work == .argumentsAndReply && execution.scriptMeter.work > 0
+        if !command.flags.contains(.fast) || reply.count > 256 || hasCounted { count(work, of: command, execution) }
         execution.deliveries.called(
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
             by: execution.isRead ? nil : execution.origin.item.owner)

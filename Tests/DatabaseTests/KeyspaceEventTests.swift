@@ -97,6 +97,22 @@ import Testing
         #expect(listener.taken() == ["event@0__:hexpired h", "event@0__:del h"])
     }
 
+    @Test func commandsOfClusterVersion5PublishTheirEvents() {
+        let listener = Listener("EAnm")
+        for (command, events) in [
+            ("SET k a IFNE a EX 9", "new set expire"), ("SET k a IFNE a", ""), ("DELEX k IFEQ a", "del"),
+            ("DELEX k IFEQ a", "keymiss"), ("MSETEX 1 k a EX 9", "new set expire"), ("DELIFEQ k a", "del"),
+            ("HSETEX k PXAT 5 FIELDS 1 a 1", "new hset hdel del"), ("HSETEX k EX 9 FIELDS 3 a 1 b 2 c 3", "new hset hexpire"),
+            ("HGETEX k PERSIST FIELDS 1 a", "hpersist"), ("HGETEX k PERSIST FIELDS 1 a", ""),
+            ("HGETEX k EX 9 FIELDS 1 a", "hexpire"),
+            ("HGETEX k EX 0 FIELDS 1 a", "hdel"), ("HGETDEL k FIELDS 2 b c", "hdel del"), ("XACKDEL k g IDS 1 1", "keymiss"),
+            ("XADD k ACKED MAXLEN 0 1 f v", "new xadd xtrim"), ("XADD k 2 f v", "xadd"), ("XDELEX k IDS 1 2", "xdel"),
+            ("XDELEX k IDS 1 2", ""),
+        ] {
+            #expect(listener.events(command) == events.split(separator: " ").map { "event@0__:\($0) k" }, "\(command)")
+        }
+    }
+
     @Test func eventFlagsAreFormattedAsInRedis() {
         for (given, shown) in [
             ("KEA", "AKE"), ("AKEnm", "AKEm"), ("g$lshzxetdKE", "AKE"), ("mnK", "nKm"), ("$gE", "g$E"), ("xE", "xE"),

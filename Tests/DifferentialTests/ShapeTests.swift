@@ -18,6 +18,17 @@ import Testing
         for (command, reason) in ShapeTable.exclusions { #expect(!shaped.contains(command) && !reason.isEmpty, "\(command)") }
     }
 
+    @Test(arguments: NewerPeer.allCases) func newerCommandsAreGeneratedOnlyOnRequest(peer: NewerPeer) {
+        func names(_ options: SequenceOptions) -> Set<String> {
+            Set((0..<30).flatMap { CommandSequence(options, number: $0).steps.map(\.name) })
+        }
+        let newer = Set(CommandTable.standard.commands.filter { $0.definition.version == .fifth }.map(\.name))
+        var options = SequenceOptions()
+        #expect(names(options).isDisjoint(with: newer))
+        options.newerPeer = peer
+        #expect(names(options).intersection(newer) == (peer == .valkey ? ["delifeq"] : newer.subtracting(["delifeq"])))
+    }
+
     /// Shows that the coverage check detects a missing shape.
     @Test func commandWithoutAShapeIsDetected() {
         let planted = CommandDefinition(

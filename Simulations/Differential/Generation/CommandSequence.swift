@@ -14,6 +14,8 @@ package struct SequenceOptions: Sendable, Equatable {
     package var includesCoracleOnly = false
     /// Whether to include the hash field expiry commands, which Redis has from 7.4 on.
     package var includesFieldDeadlines = false
+    /// Whose newer commands and options to include.
+    package var newerPeer: NewerPeer?
 
     package init() {}
 }
@@ -34,7 +36,8 @@ package struct CommandSequence: Sendable, Equatable {
         isRESP3 = random.chance(1, in: 2)
         limits = EncodingLimits.draw(&random)
         self.number = number
-        let families = CommandSequence.families(options, &random)
+        let chosen = CommandSequence.families(options, &random)
+        let families = chosen + (options.newerPeer?.families ?? []).filter { newer in chosen.contains { $0.name == newer.name } }
         let generator = Generator(
             seed: random.next(), kinds: families.flatMap(\.kinds), borders: FormBorders(limits.collectionLimits))
         steps = []

@@ -18,6 +18,8 @@ package enum ShapeTable {
         KeyShapes.family,
         ExpiryShapes.family,
     ]
+    /// The shapes that need a newer reference server.
+    static let newerFamilies: [ShapeFamily] = NewerPeer.allCases.flatMap(\.families)
     /// The generic families, which every sequence includes.
     static let common: Set<String> = ["generic", "expiry"]
 
@@ -63,7 +65,9 @@ package enum ShapeTable {
     /// Every shape by its lower-case name: "get", "object encoding".
     static let byName: [String: CommandShape] = {
         var shapes: [String: CommandShape] = [:]
-        for family in families + [FieldDeadlineShapes.family] { for shape in family.shapes { shapes[shape.name] = shape } }
+        for family in newerFamilies + families + [FieldDeadlineShapes.family] {
+            for shape in family.shapes { shapes[shape.name] = shape }
+        }
         return shapes
     }()
 
@@ -78,14 +82,14 @@ package enum ShapeTable {
     /// The data commands of a table that have no shape and are not excluded.
     package static func uncovered(_ table: CommandTable) -> [String] {
         var known = Set(exclusions.map(\.command))
-        for family in families { for shape in family.shapes { known.insert(shape.fullName) } }
+        for family in families + newerFamilies { for shape in family.shapes { known.insert(shape.fullName) } }
         return dataCommands(table).filter { !known.contains($0) }
     }
 
     /// The shapes and exclusions that match no command in the table.
     package static func unknownCommands(_ table: CommandTable) -> [String] {
         let data = Set(dataCommands(table))
-        let named = families.flatMap { $0.shapes.map(\.fullName) } + exclusions.map(\.command)
+        let named = (families + newerFamilies).flatMap { $0.shapes.map(\.fullName) } + exclusions.map(\.command)
         return named.filter { !data.contains($0) }
     }
 

@@ -38,9 +38,20 @@ package struct CommandFamily: Sendable {
                 (nil)
                 > GET lock
                 "worker-1"
+                > SET lock worker-1 IFEQ worker-1 EX 30
+                OK
+                > DELEX lock IFEQ worker-2
+                (integer) 0
+                > DELEX lock IFEQ worker-1
+                (integer) 1
                 > INCRBY invoices 5
                 (integer) 5
-                """),
+                """,
+            notes: [
+                "IFDEQ and IFDNE compare the DIGEST of the stored value, so a client doesn't have to send a large value again. An absent",
+                "key meets IFNE and IFDNE in SET. As in Redis, a comparison needs only write permission for the key, although its result",
+                "tells the client something about the value. XXH3 is not a cryptographic hash.",
+            ]),
         CommandFamily(
             group: .hash, title: "Hash", file: "hash.md",
             example: """
@@ -109,7 +120,20 @@ package struct CommandFamily: Sendable {
                             2) "21"
                 > XACK sensor readers 1-1
                 (integer) 1
-                """),
+                """,
+            notes: [
+                "XDELEX, XACKDEL, XADD and XTRIM take an option for entries that consumer groups still refer to:",
+                "",
+                "| Option | Effect |",
+                "|---|---|",
+                "| KEEPREF (default) | Deletes the entry. It stays in the pending lists. |",
+                "| DELREF | Deletes the entry and removes it from the pending lists of all groups. |",
+                "| ACKED | Deletes the entry only if every group has read and acknowledged it. |",
+                "",
+                "XDELEX and XACKDEL reply for each ID with 1 (deleted), 2 (still referenced) or -1 (not found; for XACKDEL, not pending).",
+                "Trimming with DELREF or ACKED checks each entry against each group that has pending entries. With ACKED, every trim checks",
+                "the unacknowledged entries again, and the stream can stay longer than MAXLEN.",
+            ]),
         CommandFamily(
             group: .bitmap, title: "Bitmap", file: "bitmap.md",
             example: """

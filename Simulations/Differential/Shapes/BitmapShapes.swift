@@ -20,6 +20,13 @@ enum BitmapShapes {
         CommandShape("set", weight: 4) { g in [g.key(.bitmap), g.value()] },
     ]
 
+    static let newerRedis = ShapeFamily(
+        "bitmap", kinds: [.bitmap, .string],
+        [
+            CommandShape("bitop") { g in [g.word(of: "DIFF", "DIFF1", "ANDOR", "ONE"), g.key(.bitmap)] + sources(g) },
+            CommandShape("get") { g in [g.key(.bitmap)] },
+        ])
+
     private static func sources(_ g: Generator) -> [Word] { g.several(3) { [g.chance(70) ? g.key(.bitmap) : g.key(.string)] } }
 
     private static func offset(_ g: Generator) -> Word {

@@ -25,6 +25,39 @@ enum HashShapes {
         },
         CommandShape("hscan", .scan(.pairs), weight: 5, isSpoilt: false) { g in [g.key(.hash)] + Scans.options(g) },
     ]
+
+    static let newerRedis = ShapeFamily(
+        "hash", kinds: [.hash],
+        [
+            CommandShape("hsetex", weight: 20) { g in
+                let options = g.maybe(40, [g.word(of: "FNX", "FXX")]) + g.maybe(70, expiry(g, or: "KEEPTTL"))
+                let pairs = g.several(3, many: 30) { [g.member(), g.value()] }
+                return inAnyOrder(g, options, fields(g, count: pairs.count / 2) + pairs)
+            },
+            CommandShape("hgetex") { g in
+                let names = g.several(4, many: 30) { [g.member()] }
+                return inAnyOrder(g, g.maybe(80, expiry(g, or: "PERSIST")), fields(g, count: names.count) + names)
+            },
+            CommandShape("hgetdel", weight: 5) { g in
+                let names = g.several(4, many: 30) { [g.member()] }
+                return [g.key(.hash)] + fields(g, count: names.count) + names
+            },
+            CommandShape("hscan", .scan(.pairs), weight: 3, isSpoilt: false) { g in
+                [g.key(.hash), "0".word, g.word("NOVALUES")] + g.maybe(30, [g.word("MATCH"), g.pattern()])
+            },
+        ])
+
+    private static func expiry(_ g: Generator, or other: String) -> [Word] {
+        StringShapes.lifetime(g, g.chance(25) ? [g.word(other)] : nil)
+    }
+
+    private static func fields(_ g: Generator, count: Int) -> [Word] {
+        [g.word("FIELDS"), (g.chance(95) ? "\(count)" : g.pick(["0", "2", "-1", "abc"])).word]
+    }
+
+    private static func inAnyOrder(_ g: Generator, _ options: [Word], _ fields: [Word]) -> [Word] {
+        [g.key(.hash)] + (g.chance(85) ? options + fields : fields + options)
+    }
 }
 
 /// What HSCAN, SSCAN and ZSCAN have in common.

@@ -16,7 +16,7 @@ enum StreamShapes {
             [g.key(.stream), id(g)] + g.maybe(30, [g.word("ENTRIESADDED"), entries(g), g.word("MAXDELETEDID"), id(g)])
         },
         CommandShape("xread", weight: 12) { g in
-            g.maybe(50, [g.word("COUNT"), g.count()]) + [g.word("STREAMS")] + streams(g) { g.chance(90) ? id(g) : "$".word }
+            g.maybe(50, [g.word("COUNT"), g.count()]) + [g.word("STREAMS")] + streams(g) { g.chance(90) ? readID(g) : "$".word }
         },
     ]
 
@@ -33,7 +33,7 @@ enum StreamShapes {
         CommandShape("xgroup delconsumer", weight: 3) { g in [g.key(.stream), group(g), consumer(g)] },
         CommandShape("xreadgroup", weight: 25) { g in
             [g.word("GROUP"), group(g), consumer(g)] + g.maybe(50, [g.word("COUNT"), g.count()]) + g.maybe(10, [g.word("NOACK")])
-                + [g.word("STREAMS")] + streams(g) { g.chance(70) ? ">".word : id(g) }
+                + [g.word("STREAMS")] + streams(g) { g.chance(70) ? ">".word : readID(g) }
         },
         CommandShape("xack", weight: 8) { g in [g.key(.stream), group(g)] + g.several(3) { [id(g)] } },
         CommandShape("xclaim", weight: 8, isSpoilt: false) { g in
@@ -62,6 +62,35 @@ enum StreamShapes {
         CommandShape("xinfo groups", .streamTimes, weight: 6) { g in [g.key(.stream)] },
         CommandShape("xinfo consumers", .streamTimes, weight: 6) { g in [g.key(.stream), group(g)] },
     ]
+
+    static let newerRedis = ShapeFamily(
+        "stream", kinds: [.stream],
+        [
+            CommandShape("xadd", weight: 30, isSpoilt: false) { g in
+                [g.key(.stream)] + policy(g) + g.maybe(40, trimming(g)) + [newID(g), g.member(), g.value()]
+            },
+            CommandShape("xtrim") { g in [g.key(.stream)] + trimming(g) + policy(g) },
+            CommandShape("xdelex") { g in [g.key(.stream)] + policy(g) + ids(g) },
+            CommandShape("xackdel", weight: 20) { g in [g.key(.stream), group(g)] + policy(g) + ids(g) },
+            CommandShape("xread", weight: 4) { g in
+                g.maybe(30, [g.word("COUNT"), g.count()]) + [g.word("STREAMS")] + streams(g) { g.chance(80) ? "+".word : id(g) }
+            },
+        ])
+
+    private static func policy(_ g: Generator) -> [Word] { g.maybe(85, [g.word(of: "KEEPREF", "DELREF", "ACKED", "ACKED")]) }
+
+    /// Many ids, so that some of them exist.
+    private static func ids(_ g: Generator) -> [Word] {
+        let recent = max(1, g.streamTime - 25)...max(1, g.streamTime)
+        let ids = g.several(30) { [g.chance(99) ? "\(g.number(recent))-\(g.number(0...1))".word : id(g)] }
+        return [g.word("IDS"), (g.chance(95) ? "\(ids.count)" : g.pick(["0", "2", "-1", "abc"])).word] + ids
+    }
+
+    /// An id for XREAD and XREADGROUP. It is never `+`, which they accept only from Redis 7.4 on.
+    private static func readID(_ g: Generator) -> Word {
+        let id = id(g)
+        return id == "+".word ? "-".word : id
+    }
 
     /// An entry count. Occasionally it is the largest integer, so that further counting overflows.
     private static func entries(_ g: Generator) -> Word { g.chance(10) ? "9223372036854775807".word : g.count() }

@@ -1,3 +1,5 @@
+import Base
+
 // Shapes of the string commands.
 enum StringShapes {
     static let family = ShapeFamily("string", kinds: [.string, .number], plain + numbers + ranges + setting)
@@ -47,6 +49,43 @@ enum StringShapes {
         CommandShape("psetex") { g in [g.key(.string), g.milliseconds(), g.value()] },
     ]
 
+    static let newerRedis = ShapeFamily(
+        "string", kinds: [.string],
+        [
+            CommandShape("set", weight: 20) { g in conditionalSet(g, condition(g)) },
+            CommandShape("delex") { g in [g.key(.string)] + g.maybe(85, condition(g)) },
+            CommandShape("digest") { g in [g.key(.string)] },
+            CommandShape("msetex") { g in
+                let pairs = g.several(3) { [g.key(.string), comparedValue(g)] }
+                let count = g.chance(95) ? "\(pairs.count / 2)" : g.pick(["0", "-1", "abc", "9", "9223372036854775807"])
+                return [count.word] + pairs + g.maybe(70, options(g))
+            },
+        ])
+
+    static let newerValkey = ShapeFamily(
+        "string", kinds: [.string],
+        [
+            CommandShape("set", weight: 3) { g in [g.key(.string), comparedValue(g)] },
+            CommandShape("set") { g in conditionalSet(g, [g.word("IFEQ"), comparedValue(g)]) },
+            CommandShape("delifeq") { g in [g.key(.string), comparedValue(g)] },
+        ])
+
+    /// One of a few values, so that comparisons often succeed.
+    private static func comparedValue(_ g: Generator) -> Word { g.chance(80) ? g.pick(["a", "10", ""]).word : g.value() }
+
+    private static func condition(_ g: Generator) -> [Word] {
+        if g.chance(50) { return [g.word(of: "IFEQ", "IFNE"), comparedValue(g)] }
+        let digits = String(comparedValue(g).withView { XXH3.hash($0) }, radix: 16, uppercase: g.chance(30))
+        return [g.word(of: "IFDEQ", "IFDNE"), (String(repeating: "0", count: 16 - digits.count) + digits).word]
+    }
+
+    private static func conditionalSet(_ g: Generator, _ condition: [Word]) -> [Word] {
+        // Redis sends two replies if GET is combined with a malformed digest, which a corrupted command may have.
+        let returnsOld = g.chance(30) && !condition[0].lowercasedText.hasPrefix("ifd")
+        return [g.key(.string), comparedValue(g)] + (returnsOld ? [g.word("GET")] : []) + condition
+            + g.maybe(40, lifetime(g, g.chance(25) ? [g.word("KEEPTTL")] : nil))
+    }
+
     /// Options of SET, in any order.
     private static func options(_ g: Generator) -> [Word] {
         var parts: [[Word]] = []
@@ -58,7 +97,7 @@ enum StringShapes {
         return parts.flatMap { $0 }
     }
 
-    private static func lifetime(_ g: Generator, _ other: [Word]?) -> [Word] {
+    static func lifetime(_ g: Generator, _ other: [Word]?) -> [Word] {
         if let other { return other }
         return g.either(
             { [g.word("EX"), g.seconds()] }, { [g.word("PX"), g.milliseconds()] }, { [g.word("EXAT"), g.unixSeconds()] },

@@ -3,7 +3,13 @@
 extension CommandGenerator {
     static let forms: [String: [String]] = [
         // Strings.
-        "set": ["$k $v", "$k $b", "$k $v NX|XX GET|", "$k $v PX $ms", "$k $v EX $s XX|", "$k $v KEEPTTL", "$k $i"],
+        "set": [
+            "$k $v", "$k $b", "$k $v NX|XX GET|", "$k $v PX $ms", "$k $v EX $s XX|", "$k $v KEEPTTL", "$k $i",
+            "$k a|b IFEQ|IFNE a|b GET|", "$k a|b IFDEQ|IFDNE e6c632b61e964e1f",
+        ],
+        "delex": ["$k", "$k IFEQ|IFNE a|b", "$k IFDEQ|IFDNE e6c632b61e964e1f"],
+        "delifeq": ["$k a|b"],
+        "msetex": ["2 $k,$v,$k,$v NX|XX| PX $ms", "1 $k a|b KEEPTTL|"],
         "append": ["$k $v", "$k $b"],
         "setrange": ["$k $n $v"],
         "lcs": ["$k $k LEN|IDX|", "$k $k IDX MINMATCHLEN $n WITHMATCHLEN|"],
@@ -27,7 +33,7 @@ extension CommandGenerator {
         "getbit": ["$k $n"],
         "bitcount": ["$k", "$k 0|1 -1|-2|3 BYTE|BIT|"],
         "bitpos": ["$k 0|1", "$k 0|1 0|1|-2 -1 BYTE|BIT|"],
-        "bitop": ["AND|OR|XOR $k $k+", "NOT $k $k"],
+        "bitop": ["AND|OR|XOR|ONE $k $k+", "DIFF|DIFF1|ANDOR $k $k $k+", "NOT $k $k"],
         "bitfield": [
             "$k SET u8 0|8|#3 $n GET i7 3", "$k OVERFLOW SAT|FAIL|WRAP INCRBY u2 100|#7 $n OVERFLOW WRAP INCRBY i64 0 $i",
         ],
@@ -48,22 +54,27 @@ extension CommandGenerator {
         // Hashes.
         "hset": ["$k $m,$v+", "$k $m,$i+", "$k $m,$v*", "$k $b,$b", "$k $e"],
         "hrandfield": ["$k", "$k $i", "$k $n WITHVALUES"],
-        "hscan": ["$k 0 COUNT $n"],
+        "hscan": ["$k 0 COUNT $n NOVALUES|"],
+        "hsetex": ["$k FNX|FXX|| PX $ms FIELDS 2 $m,$v,$m,$v", "$k KEEPTTL| FIELDS 1 $m $v", "$k EX $n FIELDS 1 $b $b"],
+        "hgetex": ["$k PX $ms $fields", "$k PERSIST| $fields", "$k EX $n $efields"],
+        "hgetdel": ["$k $fields", "$k $efields"],
         "hpexpire": ["$k $ms NX|XX|GT|LT| $fields", "$k $ms $efields"],
         // Streams: small ids, so that they recur, and ids generated from the log's time.
         "xadd": [
             "$k 5-* $m,$v+", "$k 5-* $m $v", "$k $id $m $v", "$k NOMKSTREAM MAXLEN ~|= $n 5-* $m $v", "$k MINID $id 5-* $m $v",
-            "$k * $m $v", "$k * $b $b",
+            "$k * $m $v", "$k * $b $b", "$k DELREF|ACKED MAXLEN ~|= $n 5-* $m $v",
         ],
         "xdel": ["$k $id+"],
-        "xtrim": ["$k MAXLEN ~|= $n", "$k MINID $id"],
+        "xdelex": ["$k KEEPREF|DELREF|ACKED| IDS 3 $id,$id,$id"],
+        "xackdel": ["$k g|g|h KEEPREF|DELREF|ACKED| IDS 3 $id,$id,$id"],
+        "xtrim": ["$k MAXLEN ~|= $n DELREF|ACKED||", "$k MINID $id DELREF|ACKED||"],
         "xsetid": ["$k 5-100", "$k 1893456000000-1 ENTRIESADDED 100 MAXDELETEDID 5-1"],
         "xgroup|create": ["$k g 0 MKSTREAM", "$k g 0|$ MKSTREAM", "$k h 0|$ MKSTREAM|"],
         "xgroup|createconsumer": ["$k g|g|h c1|c2|c3"],
         "xgroup|delconsumer": ["$k g|g|h c1|c2|c3"],
         "xgroup|destroy": ["$k g|g|h"],
         "xgroup|setid": ["$k g|g|h 0|$|5-2"],
-        "xread": ["COUNT $n STREAMS $k 0", "STREAMS $k,$k 0 5-3"],
+        "xread": ["COUNT $n STREAMS $k 0", "STREAMS $k,$k 0 5-3|+"],
         "xreadgroup": ["GROUP g|g|h c1|c2|c3 COUNT $n STREAMS $k >", "GROUP g|g|h c1|c2|c3 NOACK| STREAMS $k >|0"],
         "xack": ["$k g|g|h $id+"],
         "xclaim": ["$k g|g|h c1|c2|c3 0 $id+ JUSTID|FORCE|"],

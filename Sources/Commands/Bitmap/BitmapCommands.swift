@@ -8,7 +8,7 @@ enum BitmapCommands {
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
-            "bitop", "(AND | OR | XOR | NOT) destkey:k key:k...",
+            "bitop", "(AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) destkey:k key:k...",
             arity: -4, [.write, .denyOOM], [.bitmap],
             keys: [.key(2, [.overwrite, .update]), .keys(from: 3, [.readOnly, .access])], group: .bitmap, since: "2.6.0",
             complexity: "O(N) for N bytes of all sources",
@@ -84,7 +84,11 @@ enum BitmapCommands {
 
     private static func bitop(_ execution: Execution) {
         let arguments = execution.arguments
-        guard let operation = operation(arguments[1]) else { return execution.syntaxError() }
+        guard let operation = operation(arguments[1], execution) else { return execution.syntaxError() }
+        if operation.comparesFirstSource, arguments.count < 5 {
+            let name: String = arguments[1].text.uppercased()
+            return execution.reply.error(text: "ERR BITOP \(name) must be called with at least two source keys.")
+        }
         if operation == .not, arguments.count != 4 {
             return execution.reply.error("ERR BITOP NOT must be called with a single source key.")
         }
@@ -126,11 +130,16 @@ enum BitmapCommands {
         execution.reply.integer(count)
     }
 
-    private static func operation(_ word: ByteView) -> Bits.Operation? {
+    private static func operation(_ word: ByteView, _ execution: Execution) -> Bits.Operation? {
         if word.equalsIgnoringCase("and") { return .and }
         if word.equalsIgnoringCase("or") { return .or }
         if word.equalsIgnoringCase("xor") { return .xor }
-        return word.equalsIgnoringCase("not") ? .not : nil
+        if word.equalsIgnoringCase("not") { return .not }
+        if execution.clusterVersion < .fifth { return nil }
+        if word.equalsIgnoringCase("diff") { return .onlyFirst }
+        if word.equalsIgnoringCase("diff1") { return .onlyOthers }
+        if word.equalsIgnoringCase("andor") { return .firstAndOthers }
+        return word.equalsIgnoringCase("one") ? .exactlyOne : nil
     }
 }
 

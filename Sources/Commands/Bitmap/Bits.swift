@@ -81,7 +81,18 @@ enum Bits {
     private static func mask(_ bits: Int) -> UInt64 { bits == 64 ? .max : (1 << UInt64(bits)) - 1 }
 
     /// What BITOP does.
-    enum Operation { case and, or, xor, not }
+    enum Operation {
+        case and, or, xor, not
+        /// DIFF, DIFF1 and ANDOR, which compare the first source with the union of the others.
+        case onlyFirst, onlyOthers, firstAndOthers
+        /// ONE: the bits that are set in exactly one source.
+        case exactlyOne
+
+        var comparesFirstSource: Bool { self == .onlyFirst || self == .onlyOthers || self == .firstAndOthers }
+    }
+
+    /// Results are computed in chunks that stay in the cache while all sources are applied.
+    private static let chunkBytes: Int = 1 << 14
 
     /// Writes the combination of `sources` to `target`, which is as long as the longest source. Shorter ones count as padded with
     /// zeros.
@@ -89,12 +100,18 @@ enum Bits {
         guard let first = sources.first, let start = target.baseAddress else { return }
         check(first.count <= target.count, "a result is as long as the longest source")
         if operation == .not { return complement(first, into: target) }
+        if operation == .exactlyOne { return keepUniqueBits(of: sources, start, count: target.count) }
+        if operation.comparesFirstSource {
+            combine(.or, Array(sources.dropFirst()), into: target)
+            combine(operation, first, start)
+            if operation == .onlyOthers { return }
+            (start + first.count).initializeMemory(as: UInt8.self, repeating: 0, count: target.count - first.count)
+            return
+        }
         start.copyMemory(from: first.start, byteCount: first.count)
         (start + first.count).initializeMemory(as: UInt8.self, repeating: 0, count: target.count - first.count)
-        // Work in chunks that stay in the cache while all sources are applied.
-        let piece = 1 << 14
-        for begin in stride(from: 0, to: target.count, by: piece) {
-            let size = min(piece, target.count - begin)
+        for begin in stride(from: 0, to: target.count, by: chunkBytes) {
+            let size = min(chunkBytes, target.count - begin)
             for source in sources.dropFirst() {
                 let shared = max(0, min(size, source.count - begin))
                 if shared > 0 { combine(operation, source.slice(begin, shared), start + begin) }
@@ -102,6 +119,27 @@ enum Bits {
                     (start + begin + shared).initializeMemory(as: UInt8.self, repeating: 0, count: size - shared)
                 }
             }
+        }
+    }
+
+    /// A bit is set in exactly one source if it is set in an odd number of them and never in two.
+    private static func keepUniqueBits(of sources: [ByteView], _ target: UnsafeMutableRawPointer, count: Int) {
+        let repeated: UnsafeMutableRawPointer = .allocate(byteCount: 2 * min(count, chunkBytes), alignment: 8)
+        defer { repeated.deallocate() }
+        let overlap: UnsafeMutableRawPointer = repeated + min(count, chunkBytes)
+        for begin in stride(from: 0, to: count, by: chunkBytes) {
+            let size: Int = min(chunkBytes, count - begin)
+            let odd: UnsafeMutableRawPointer = target + begin
+            odd.initializeMemory(as: UInt8.self, repeating: 0, count: size)
+            repeated.initializeMemory(as: UInt8.self, repeating: 0, count: size)
+            for source in sources where source.count > begin {
+                let part: ByteView = source.slice(begin, min(size, source.count - begin))
+                overlap.copyMemory(from: odd, byteCount: part.count)
+                combine(.and, part, overlap)
+                combine(.or, ByteView(start: UnsafeRawPointer(overlap), count: part.count), repeated)
+                combine(.xor, part, odd)
+            }
+            combine(ByteView(start: UnsafeRawPointer(repeated), count: size), odd) { $0 & ~$1 }
         }
     }
 
@@ -123,9 +161,12 @@ enum Bits {
 
     private static func combine(_ operation: Operation, _ source: ByteView, _ target: UnsafeMutableRawPointer) {
         switch operation {
-        case .and: combine(source, target) { $0 & $1 }
+        case .and, .firstAndOthers: combine(source, target) { $0 & $1 }
+        case .onlyFirst: combine(source, target) { ~$0 & $1 }
+        case .onlyOthers: combine(source, target) { $0 & ~$1 }
         case .or: combine(source, target) { $0 | $1 }
-        default: combine(source, target) { $0 ^ $1 }
+        case .xor: combine(source, target) { $0 ^ $1 }
+        case .not, .exactlyOne: unreachable("the operation has two operands")
         }
     }
 

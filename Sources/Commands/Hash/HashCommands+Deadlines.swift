@@ -106,7 +106,7 @@ extension HashCommands {
         let arguments = execution.arguments
         let found = hash(execution)
         if case .wrongType = found { return }
-        guard let deadline = deadline(execution, isRelative: isRelative, isSeconds: isSeconds) else { return }
+        guard let deadline = deadline(execution, at: 2, isRelative: isRelative, isSeconds: isSeconds) else { return }
         let condition = Condition(arguments[3])
         let error: StaticString = "ERR Parameter `numFields` should be greater than 0"
         guard let fields = fields(execution, at: condition == nil ? 3 : 4, error) else { return }
@@ -188,16 +188,16 @@ extension HashCommands {
 
     // MARK: parsing
 
-    private static let fieldCountError: StaticString = "ERR Number of fields must be a positive integer"
+    static let fieldCountError: StaticString = "ERR Number of fields must be a positive integer"
 
     private static func hash(_ execution: Execution) -> Execution.Found<HashValue> {
         let key = execution.arguments[1]
         return execution.isRead ? execution.read(HashValue.self, at: key) : execution.write(HashValue.self, at: key)
     }
 
-    /// The expiry time that argument 2 specifies. Returns nil after replying with an error.
-    private static func deadline(_ execution: Execution, isRelative: Bool, isSeconds: Bool) -> Int64? {
-        guard let number = parseInteger(execution.arguments[2]) else {
+    /// The expiry time that the argument at `index` specifies. Returns nil after replying with an error.
+    static func deadline(_ execution: Execution, at index: Int, isRelative: Bool, isSeconds: Bool) -> Int64? {
+        guard let number = parseInteger(execution.arguments[index]) else {
             execution.notInteger()
             return nil
         }
@@ -215,7 +215,7 @@ extension HashCommands {
     }
 
     /// The argument indexes of the fields, given `FIELDS numfields` at `index`. Returns nil after replying with an error.
-    private static func fields(_ execution: Execution, at index: Int, _ countError: StaticString) -> Range<Int>? {
+    static func fields(_ execution: Execution, at index: Int, _ countError: StaticString) -> Range<Int>? {
         let arguments = execution.arguments
         if !arguments[index].equalsIgnoringCase("fields") {
             execution.reply.error("ERR Mandatory argument FIELDS is missing or not at the right position")

@@ -153,14 +153,14 @@ extension HashCommands {
         case .absent: return execution.replyEmptyScan()
         case .value(let found): hash = found
         }
-        guard let scan = execution.scanOptions(cursor: cursor) else { return }
+        guard let scan = execution.scanOptions(cursor: cursor, allowsNoValues: true) else { return }
         execution.replyScan { writer in
             var written = 0
             let next = hash.scan(from: scan.cursor, count: scan.count, seed: execution.seed) { field, value in
                 if let pattern = scan.pattern, !field.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(field)
-                writer.bulk(value)
-                written += 2
+                if !scan.omitsValues { writer.bulk(value) }
+                written += scan.omitsValues ? 1 : 2
             }
             return (written, next)
         }

@@ -4,7 +4,8 @@ import RESP
 
 // Commands that read a hash or set whole fields.
 enum HashCommands {
-    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, moreDefinitions) + deadlineDefinitions
+    static let definitions: [CommandDefinition] =
+        .sorted(basicDefinitions, combinedDefinitions, moreDefinitions) + deadlineDefinitions
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -85,7 +85,7 @@ extension KeyCommands {
         while index < arguments.count {
             let word = arguments[index]
             guard index + 1 < arguments.count else {
-                execution.syntaxError()
+                execution.rejectScanOption(word)
                 return nil
             }
             if word.equalsIgnoringCase("count") {
@@ -104,7 +104,7 @@ extension KeyCommands {
             } else if word.equalsIgnoringCase("type") {
                 options.type = arguments[index + 1]
             } else {
-                execution.syntaxError()
+                execution.rejectScanOption(word)
                 return nil
             }
             index += 2

@@ -25,6 +25,8 @@ struct StreamAddOptions {
     var end = 0
 
     private var hasLimit = false
+    /// Nil means KEEPREF.
+    private var policy: StreamReferencePolicy?
 
     /// Parses the arguments from argument 2 on. Returns nil after replying with an error.
     static func parse(_ execution: Execution, adds: Bool) -> StreamAddOptions? {
@@ -48,6 +50,8 @@ struct StreamAddOptions {
                 index += 1
             } else if adds && word.equalsIgnoringCase("nomkstream") {
                 options.makesNoStream = true
+            } else if options.policy == nil, let policy = StreamReferencePolicy(word), execution.clusterVersion >= .fifth {
+                options.policy = policy
             } else if adds {
                 guard let parsed = StreamID.parse(word, allowsStar: true) else {
                     execution.invalidStreamID()
@@ -63,6 +67,24 @@ struct StreamAddOptions {
         }
         options.end = index
         return options.isConsistent(execution, adds: adds) ? options : nil
+    }
+
+    /// Trims a stream as the options say, and returns the number of removed entries.
+    @inline(__always)
+    func trim(_ stream: StreamValue, _ execution: Execution) -> Int {
+        guard let goal else { return 0 }
+        guard let policy, policy != .keep else { return stream.trim(goal, isApproximate: isApproximate, limit: limit) }
+        return trimEach(stream, goal, policy, execution)
+    }
+
+    /// DELREF and ACKED examine each entry, so `~` only enables the limit.
+    @inline(never)
+    private func trimEach(
+        _ stream: StreamValue, _ goal: StreamTree.TrimGoal, _ policy: StreamReferencePolicy, _ execution: Execution
+    ) -> Int {
+        if case .count(let kept) = goal, stream.count <= kept { return 0 }
+        var references: StreamReferences = StreamReferences(policy, in: stream, execution)
+        return stream.trim(goal, through: references.lastDeletable, limit: limit) { references.release($0, execution) }
     }
 
     /// Parses `MAXLEN [=|~] count` or `MINID [=|~] id`, and leaves `index` at its last argument. Returns false after replying

@@ -84,14 +84,15 @@ extension Execution {
 
 enum StreamCommands {
     static let definitions: [CommandDefinition] = .sorted(
-        basicDefinitions, claimDefinitions, groupDefinitions, infoDefinitions, pendingDefinitions, rangeDefinitions,
+        basicDefinitions, claimDefinitions, deleteDefinitions, groupDefinitions, infoDefinitions, pendingDefinitions,
+        rangeDefinitions,
         readDefinitions)
 
     private static let trimming = "(MAXLEN | MINID) [= | ~] threshold [LIMIT count:i]"
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
-            "xadd", "key:k [NOMKSTREAM] [\(trimming)] (* | id) (field value)...",
+            "xadd", "key:k [NOMKSTREAM] \(StreamReferencePolicy.syntax) [\(trimming)] (* | id) (field value)...",
             arity: -5, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
             since: "5.0.0",
             complexity: "O(1) to add, O(N) for N entries trimmed",
@@ -117,7 +118,7 @@ enum StreamCommands {
             summary: "Sets the last ID of a stream. Intended for migration tools.",
             body: .write(xsetid, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
-            "xtrim", "key:k \(trimming)",
+            "xtrim", "key:k \(trimming) \(StreamReferencePolicy.syntax)",
             arity: -4, [.write], [.stream], keys: [.key(1, [.readWrite, .delete])], group: .stream, since: "5.0.0",
             complexity: "O(N) for N entries removed",
             summary: "Removes the oldest entries of a stream.", tips: ["nondeterministic_output"],
@@ -152,8 +153,7 @@ enum StreamCommands {
         guard let id = nextID(options.id, behind: value.position.lastID, execution) else { return }
         if isTooLarge(arguments, from: first) { return execution.reply.error("ERR Elements are too large to be stored") }
         value.append(id, arguments, from: first, limits: execution.limits)
-        var trimmed = 0
-        if let goal = options.goal { trimmed = value.trim(goal, isApproximate: options.isApproximate, limit: options.limit) }
+        let trimmed: Int = options.trim(value, execution)
         execution.store(value, isNew: isNew, at: key)
         execution.notify(.stream, "xadd", key)
         if trimmed > 0 { execution.notify(.stream, "xtrim", key) }
@@ -195,11 +195,11 @@ enum StreamCommands {
     }
 
     private static func xtrim(_ execution: Execution) {
-        guard let options = StreamAddOptions.parse(execution, adds: false), let goal = options.goal else { return }
+        guard let options = StreamAddOptions.parse(execution, adds: false) else { return }
         let key = execution.arguments[1]
         let found = execution.write(StreamValue.self, at: key)
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
-        let removed = value.trim(goal, isApproximate: options.isApproximate, limit: options.limit)
+        let removed = options.trim(value, execution)
         if removed > 0 {
             execution.changed(value, at: key)
             execution.notify(.stream, "xtrim", key)

@@ -144,13 +144,18 @@ struct StreamReadRequest {
             return nil
         }
         let word = arguments[index]
-        if word.count == 1 && word[0] == UInt8(ascii: "$") {
+        let wantsLastEntry: Bool = word.count == 1 && word[0] == UInt8(ascii: "+") && execution.clusterVersion >= .fifth
+        // `+` stays in a blocked command, which therefore gets the last entry at the time when it wakes.
+        if wantsLastEntry && group == nil { return .behind(value?.entries.lastID?.previous ?? .zero) }
+        if wantsLastEntry || word.count == 1 && word[0] == UInt8(ascii: "$") {
             if group == nil { return .behind(value?.position.lastID ?? .zero) }
+            let sign: String = word.text
             reply.error(
-                """
-                ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
-                specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.
-                """)
+                text: """
+                    ERR The \(sign) ID is meaningless in the context of XREADGROUP: you want to read the history of this \
+                    consumer by specifying a proper ID, or use the > ID to get new messages. The \(sign) ID would just return \
+                    an empty result set.
+                    """)
             return nil
         }
         if word.count == 1 && word[0] == UInt8(ascii: ">") {

@@ -2,14 +2,8 @@ import Base
 import Database
 import RESP
 
-/// The options of SET and GETEX.
+/// The options of SET, MSETEX and GETEX.
 private struct SetOptions {
-    /// The unit of the expiry argument.
-    enum Unit {
-        case seconds, milliseconds, unixSeconds, unixMilliseconds
-        var isRelative: Bool { self == .seconds || self == .milliseconds }
-        var isSeconds: Bool { self == .seconds || self == .unixSeconds }
-    }
     /// The options that take no value.
     struct Words: OptionSet {
         let rawValue: UInt8
@@ -20,16 +14,19 @@ private struct SetOptions {
         static let persists = Words(rawValue: 16)
     }
     var words: Words = []
-    var unit: Unit?
+    var unit: ExpiryUnit?
     /// The argument that holds the expiry time or TTL.
     var deadlineIndex = 0
+    var condition: ValueCondition?
+    /// The argument that `condition` compares with.
+    var operandIndex: Int = 0
 
     /// Parses the arguments from `start` on; nil is a syntax error.
-    init?(_ arguments: Arguments.Views, from start: Int, isSet: Bool) {
+    init?(_ arguments: Arguments.Views, from start: Int, isSet: Bool, allowsCondition: Bool = false) {
         var index = start
         while index < arguments.count {
             let text = arguments[index]
-            if let unit = SetOptions.unit(text) {
+            if let unit = ExpiryUnit(text) {
                 if index + 1 == arguments.count || !words.isDisjoint(with: [.keepsDeadline, .persists]) { return nil }
                 if let before = self.unit, before != unit { return nil }
                 self.unit = unit
@@ -37,12 +34,19 @@ private struct SetOptions {
                 index += 2
                 continue
             }
-            guard let word = isSet ? SetOptions.setWord(text) : SetOptions.getexWord(text) else { return nil }
+            guard let word = isSet ? SetOptions.setWord(text) : SetOptions.getexWord(text) else {
+                guard allowsCondition, index + 1 < arguments.count, let given = ValueCondition(text) else { return nil }
+                if let condition, condition != given { return nil }
+                (condition, operandIndex) = (given, index + 1)
+                index += 2
+                continue
+            }
             words.insert(word)
             if words.isSuperset(of: [.onlyIfAbsent, .onlyIfPresent]) { return nil }
             if unit != nil, !words.isDisjoint(with: [.keepsDeadline, .persists]) { return nil }
             index += 1
         }
+        if condition != nil, !words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent]) { return nil }
     }
 
     private static func setWord(_ text: ByteView) -> Words? {
@@ -54,14 +58,6 @@ private struct SetOptions {
     }
 
     private static func getexWord(_ text: ByteView) -> Words? { text.equalsIgnoringCase("persist") ? .persists : nil }
-
-    private static func unit(_ word: ByteView) -> Unit? {
-        if word.equalsIgnoringCase("ex") { return .seconds }
-        if word.equalsIgnoringCase("px") { return .milliseconds }
-        if word.equalsIgnoringCase("exat") { return .unixSeconds }
-        if word.equalsIgnoringCase("pxat") { return .unixMilliseconds }
-        return nil
-    }
 }
 
 extension StringCommands {
@@ -72,12 +68,20 @@ extension StringCommands {
             since: "6.2.0", complexity: "O(1)", summary: "Returns the string at a key, and sets or removes its TTL.",
             body: .write(getex, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
+            "msetex", "numkeys:i (key:k value)... [NX | XX] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
+            arity: -4, [.write, .denyOOM], [.string],
+            keys: [KeySpecification([.overwrite, .update], begin: .index(1), find: .count(at: 0, first: 1, step: 2))],
+            group: .string, since: "8.4.0", complexity: "O(N) for N keys",
+            summary: "Atomically sets several keys with a common TTL, optionally only if none or all of them exist.",
+            tips: ["request_policy:multi_shard", "response_policy:all_succeeded"], version: .fifth,
+            body: .write(msetex, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
             "psetex", "key:k milliseconds:i value",
             arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
             since: "2.6.0", complexity: "O(1)", summary: "Sets a key to a string, with a TTL in milliseconds.",
             body: .write(psetex, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
-            "set", "key:k value [NX | XX] [GET] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
+            "set", "key:k value [NX | XX | \(ValueCondition.syntax)] [GET] [\(ArgumentSyntax.lifetime) | KEEPTTL]",
             arity: -3, [.write, .denyOOM], [.string], keys: [.key(1, [.readWrite, .access, .update, .variableFlags])],
             variableKeyFlags: setKeyFlags,
             group: .string, since: "1.0.0", complexity: "O(1)",
@@ -102,14 +106,24 @@ extension StringCommands {
             execution.notify(.string, "set", arguments[1])
             return execution.reply.ok()
         }
-        guard let options = SetOptions(arguments, from: 3, isSet: true) else { return execution.syntaxError() }
+        guard let options = SetOptions(arguments, from: 3, isSet: true, allowsCondition: execution.clusterVersion >= .fifth)
+        else { return execution.syntaxError() }
         var deadline: DeadlineChange = options.words.contains(.keepsDeadline) ? .keep : .none
         if let unit = options.unit {
             guard let time = absoluteDeadline(execution, arguments[options.deadlineIndex], unit) else { return }
             deadline = .at(time)
         }
         let returnsOld = options.words.contains(.returnsOld)
+        var isMet: Bool = true
+        if let condition = options.condition {
+            guard let result = evaluate(condition, arguments[options.operandIndex], execution) else { return }
+            isMet = result
+        }
         if returnsOld, !replyValue(execution) { return }
+        if !isMet {
+            if !returnsOld { execution.reply.null() }
+            return
+        }
         if options.words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent, .keepsDeadline]) == false {
             let found = execution.lookupWrite(arguments[1]) != nil
             if options.words.contains(found ? .onlyIfAbsent : .onlyIfPresent) {
@@ -123,13 +137,52 @@ extension StringCommands {
         if !returnsOld { execution.reply.ok() }
     }
 
-    /// SET reads its key only when it is asked for the old value.
+    /// Whether SET's key meets a condition. Returns nil after replying with an error.
+    @inline(never)
+    private static func evaluate(_ condition: ValueCondition, _ operand: ByteView, _ execution: Execution) -> Bool? {
+        guard let entry = execution.lookupWrite(execution.arguments[1]) else { return condition.isNegated }
+        if entry.isString { return condition.isMet(by: entry, operand, execution) }
+        execution.wrongType()
+        return nil
+    }
+
+    /// SET needs read permission only if it returns the old value. As in Redis, a condition doesn't need it.
     @Sendable
     static func setKeyFlags(_ arguments: Arguments) -> KeyFlags {
         for index in 3..<max(3, arguments.count) where arguments[index].equalsIgnoringCase("get") {
             return [.readWrite, .access, .update]
         }
+        for index in 3..<max(3, arguments.count) where ValueCondition(arguments[index]) != nil { return [.readWrite, .update] }
         return [.overwrite, .update]
+    }
+
+    private static func msetex(_ execution: Execution) {
+        let arguments: Arguments.Views = execution.arguments
+        guard let count = execution.integerArgument(1, in: 1...Int64(Int32.max), error: "ERR invalid numkeys value") else {
+            return
+        }
+        let end: Int = 2 + 2 * count
+        if end > arguments.count { return execution.reply.error("ERR wrong number of key-value pairs") }
+        guard let options = SetOptions(arguments, from: end, isSet: true), !options.words.contains(.returnsOld) else {
+            return execution.syntaxError()
+        }
+        var deadline: DeadlineChange = options.words.contains(.keepsDeadline) ? .keep : .none
+        if let unit = options.unit {
+            guard let time = absoluteDeadline(execution, arguments[options.deadlineIndex], unit) else { return }
+            deadline = .at(time)
+        }
+        let keys: StrideTo<Int> = stride(from: 2, to: end, by: 2)
+        // For KEEPTTL, the lookup removes expired keys, whose expiry time must not be kept.
+        for index in keys where !options.words.isEmpty {
+            let exists: Bool = execution.lookupWrite(arguments[index]) != nil
+            if options.words.contains(exists ? .onlyIfAbsent : .onlyIfPresent) { return execution.reply.integer(0) }
+        }
+        for index in keys {
+            execution.setString(arguments[index], arguments[index + 1], deadline: deadline)
+            execution.notify(.string, "set", arguments[index])
+            if options.unit != nil { execution.notify(.generic, "expire", arguments[index]) }
+        }
+        execution.reply.integer(1)
     }
 
     private static func setnx(_ execution: Execution) {
@@ -143,7 +196,7 @@ extension StringCommands {
 
     private static func psetex(_ execution: Execution) { setWithDeadline(execution, .milliseconds) }
 
-    private static func setWithDeadline(_ execution: Execution, _ unit: SetOptions.Unit) {
+    private static func setWithDeadline(_ execution: Execution, _ unit: ExpiryUnit) {
         let arguments = execution.arguments
         guard let deadline = absoluteDeadline(execution, arguments[2], unit) else { return }
         execution.setString(arguments[1], arguments[3], deadline: .at(deadline))
@@ -179,7 +232,7 @@ extension StringCommands {
 
     /// The expiry time, in milliseconds since 1970, that an argument specifies. Returns nil after replying with an error.
     private static func absoluteDeadline(
-        _ execution: Execution, _ argument: ByteView, _ unit: SetOptions.Unit
+        _ execution: Execution, _ argument: ByteView, _ unit: ExpiryUnit
     ) -> Int64? {
         guard var value = parseInteger(argument) else {
             execution.notInteger()

@@ -4,7 +4,8 @@ import RESP
 
 // Reading and setting whole strings. SET with its options is in StringCommands+Set.
 enum StringCommands {
-    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, changeDefinitions, lcsDefinitions, setDefinitions)
+    static let definitions: [CommandDefinition] = .sorted(
+        basicDefinitions, changeDefinitions, compareDefinitions, lcsDefinitions, setDefinitions)
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -136,6 +136,20 @@ package struct StreamTree {
         }
     }
 
+    /// The IDs of all entries in the node that holds the entry at `rank`.
+    func idsOfNode(containingRank rank: Int) -> [StreamID] {
+        let node: StreamNode = StreamNode(page: tree.locate(rank).leaf)
+        var ids: [StreamID] = []
+        ids.reserveCapacity(node.count)
+        var offset: Int = node.firstAlive
+        while offset < node.tail {
+            let entry: StreamEntry = node.entry(at: offset)
+            if !entry.isDeleted { ids.append(entry.id) }
+            offset = entry.end
+        }
+        return ids
+    }
+
     /// Pages above the nodes.
     package var innerPageCount: Int { StreamTree.innerPages(tree.root) }
 

@@ -19,8 +19,10 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     /// Memory limits and eviction, a distinct TIME for every command, and replica digest checks
     /// (docs/internals/stored-formats.md).
     @inlinable package static var fourth: Self { Self(rawValue: 4) }
+    /// The data commands and options of Redis 7.4 to 8.4 and Valkey 9 (docs/internals/stored-formats.md).
+    @inlinable package static var fifth: Self { Self(rawValue: 5) }
     /// The newest version that this build supports.
-    package static let newest = fourth
+    package static let newest = fifth
 
     @usableFromInline package var description: String { "\(rawValue)" }
 

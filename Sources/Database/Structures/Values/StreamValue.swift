@@ -131,6 +131,27 @@ import RESP
         return removed
     }
 
+    /// Trims entry by entry, up to `last`, and keeps the entries that `allows` rejects. Returns the number of removed entries.
+    ///
+    /// - Parameter limit: the maximum number of entries to remove; 0 for no limit. Trimming stops at a node that exceeds it.
+    package func trim(_ goal: StreamTree.TrimGoal, through last: StreamID, limit: Int, allows: (StreamID) -> Bool) -> Int {
+        var (removed, skipped) = (0, 0)
+        nodes: while skipped < count {
+            let ids: [StreamID] = entries.idsOfNode(containingRank: skipped)
+            if limit > 0 && removed + ids.count > limit { break }
+            for id in ids {
+                if id > last { break nodes }
+                switch goal {
+                case .count(let kept): if count <= kept { break nodes }
+                case .from(let first): if id >= first { break nodes }
+                }
+                if allows(id) && entries.remove(id) { removed += 1 } else { skipped += 1 }
+            }
+        }
+        if removed > 0 { findFirst() }
+        return removed
+    }
+
     /// Sets the position (XSETID).
     package func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
         position.lastID = lastID
@@ -150,6 +171,14 @@ import RESP
     /// Ends what `edit` began.
     @inline(__always)
     package func finish(_ edit: StreamGroupTree.Edit) { groups.finish(edit) }
+
+    /// Removes an entry from a group's pending entries; false if it is not pending there.
+    package func acknowledge(_ id: StreamID, inGroup name: ByteView) -> Bool {
+        guard let pending = group(name)?.pending(id), let edit = edit(name) else { return false }
+        edit.group.removePending(id, pending)
+        finish(edit)
+        return true
+    }
 
     /// Adds a group; false where the name is taken.
     @discardableResult
