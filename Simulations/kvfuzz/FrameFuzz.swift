@@ -82,6 +82,10 @@ struct FrameFuzz: FuzzTarget {
         case .clientAddress:
             guard let address = ClientAddress(text: frame.payload.text) else { return nil }
             return ClientAddress(text: address.text) == address ? nil : "a client address changed in a round trip"
+        case .logProbe:
+            guard let probe = LogProbe(frame.payload) else { return nil }
+            probe.encode(into: reencoded)
+            return reencoded.view.equals(frame.payload) ? nil : "a log probe re-encodes to different bytes"
         case .keyUsage:
             let execution: Execution = StateMachine(seed: 1).execution
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))

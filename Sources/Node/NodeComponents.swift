@@ -40,6 +40,7 @@ final class NodeComponents {
     let scheduler: BackgroundScheduler
     let reclaimer: SpaceReclaimer
     let pause: ClientPause
+    let replicaWaits: ReplicaWaits
     let subscribers: Subscribers
     let blocked: BlockedClients
     let tracker: KeyTracker
@@ -109,6 +110,7 @@ final class NodeComponents {
         raft = RaftDriver(context, disk, transport, replica, entries, readIndex, applier, store, fetcher, membership, rejoin)
         reclaimer = SpaceReclaimer(context, transport, replica, entries, readIndex, store, saver, space)
         pause = ClientPause(context, replica, clients, recorder)
+        replicaWaits = ReplicaWaits(context, transport, replica, clients, recorder)
         subscribers = Subscribers(context, replica, proposer, clients, gate)
         let describer = ClientDescriber(context, replica, subscribers)
         blocked = BlockedClients(context, replica, proposer, clients, recorder)
@@ -122,7 +124,7 @@ final class NodeComponents {
         announcer = LeaderAnnouncer(context, transport, replica, clients, deliveries)
         outage = OutageDisconnects(context, replica, clients, subscribers)
         writes = WriteSubmitter(context, replica, proposer, readIndex, space, clients, recorder, subscribers, blocked)
-        transactions = Transactions(context, replica, proposer, space, clients, recorder, pause, subscribers, writes)
+        transactions = Transactions(context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes)
         memory = MemoryManager(context, transport, replica, proposer, clients, pause, transactions)
         scheduler = BackgroundScheduler(context, budget, digests, saver, parts, memory)
         let view = NodeView(
@@ -133,12 +135,11 @@ final class NodeComponents {
             context, disk, transport, replica, proposer, readIndex, store, clients, gate, subscribers, writes, view)
         local = LocalCommands(
             view, archive, replica, raft, store, saver, verifier, budget, snapshots, parts, downloads, clients, monitors,
-            recorder, pause,
-            subscribers, tracker, denials, authenticator, transactions, writes, shutdown)
+            recorder, pause, subscribers, tracker, denials, authenticator, transactions, writes, replicaWaits, shutdown)
         readServer = ReadServer(
             context, replica, proposer, readIndex, scripts, space, snapshots, clients, recorder, tracker, deliveries, writes,
             local)
-        let runningTransaction = RunningTransaction(context, replica, clients, monitors, recorder, tracker, local)
+        let runningTransaction = RunningTransaction(context, replica, clients, recorder, tracker, local)
         replies = ClientReplies(
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
             readServer, runningTransaction)
@@ -147,7 +148,8 @@ final class NodeComponents {
             context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript)
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(
-            context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, authenticator,
+            context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, describer,
+            authenticator,
             admission, busyScript, httpFilter, transactions, writes, readServer, local)
         connections = ConnectionEvents(
             context, clients, monitors, subscribers, blocked, tracker, authenticator, transactions, writes, readServer)
@@ -156,7 +158,7 @@ final class NodeComponents {
         handshake = Handshake(context, disk, transport, replica, proposer, rejoin, membership, keepalives, snapshots)
         peerRouter = PeerRouter(
             context, transport, replica, entries, proposer, busyKeepalive, rejoin, membership, keepalives, handshake, sender,
-            fetcher, installer, raft, snapshots, subscribers, volatileChannels, memory, shutdown)
+            fetcher, installer, raft, snapshots, subscribers, volatileChannels, replicaWaits, memory, shutdown)
         logWriter = LogWriter(context, disk, replica, rejoin, peerRouter, clients, recorder)
         rounds = ProposalRounds(context, replica, proposer, entries, readIndex, applier, raft, writes, dispatcher)
         idleFreeing = IdleFreeing(context, replica, rounds)
@@ -189,6 +191,7 @@ final class NodeComponents {
         visitor.visit(verifier)
         visitor.visit(scripts)
         visitor.visit(subscribers)
+        visitor.visit(replicaWaits)
         visitor.visit(users)
         visitor.visit(authenticator)
         visitor.visit(scheduler)

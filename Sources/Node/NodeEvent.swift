@@ -6,6 +6,13 @@ import Storage
 package struct ConnectionID: Hashable, Comparable, Sendable {
     package let rawValue: UInt64
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+
+    /// The id of a node's `number`th connection. Its last three digits are those of the node id, so that a client id names one connection in the
+    /// whole cluster.
+    package init(number: UInt64, on node: NodeID) { rawValue = number * 1000 + UInt64(node.rawValue % 1000) }
+
+    func wasAssigned(by node: NodeID) -> Bool { rawValue >= 1000 && rawValue % 1000 == UInt64(node.rawValue % 1000) }
+
     package static func < (a: ConnectionID, b: ConnectionID) -> Bool { a.rawValue < b.rawValue }
 }
 

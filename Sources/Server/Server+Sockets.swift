@@ -47,7 +47,7 @@ extension Server {
     ) {
         if purpose == Purpose.clients {
             lastClient += 1
-            let connection = ConnectionID(lastClient)
+            let connection = ConnectionID(number: lastClient, on: options.node)
             setOwner(of: socket, .client(connection, isClosing: false))
             clients[connection.rawValue] = socket
             deliver(.clientOpened(connection, address: address.text, local: local.text))

@@ -235,6 +235,7 @@ extension Options {
             usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value)
         addresses[id] = nil
+        options.server.node = options.node.id
         options.server.peers = addresses
         options.server.clientsMax = values[clientsMax]
         options.server.memoryLimitBytes = parseMemorySize(values[memoryLimit]).map(Int.init)

@@ -60,11 +60,11 @@ import Testing
         var expected = ":1\r\n"
         switch wait {
         case .reply:
-            begin += "PING\r\n"
-            expected += "+PONG\r\n"
-        case .selection:
-            begin += "SELECT 1\r\n"
+            begin += "CLIENT REPLY ON\r\n"
             expected += "+OK\r\n"
+        case .selection:
+            begin += "MULTI\r\nSELECT 1\r\nEXEC\r\nPING\r\n"
+            expected += "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n+PONG\r\n"
         case .unknownCommand:
             begin += "NOSUCH\r\n"
             expected += "-ERR unknown command 'NOSUCH', with args beginning with: \r\n"

@@ -63,7 +63,8 @@ enum SnapshotFrames {
                 }
                 return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
                     + "\(batch.owner), run \(batch.incarnation)"
-            case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .keyUsage, .stateFileRequest,
+            case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .keyUsage, .logProbe,
+                .stateFileRequest,
                 .stateFilePiece, .pulse, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"
             }

@@ -14,6 +14,11 @@ enum ConnectionCommands {
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "6.0.0",
                     complexity: "O(1)", summary: "Turns tracking on or off for the keys that the next command reads."),
                 CommandDefinition(
+                    "capa", "capability...",
+                    arity: -3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "8.0.0",
+                    complexity: "O(1)", summary: "Declares capabilities of the client, as in Valkey. They have no effect.",
+                    version: .fifth),
+                CommandDefinition(
                     "getname", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "2.6.9",
                     complexity: "O(1)", summary: "Returns the name of the connection."),
                 CommandDefinition(

@@ -20,15 +20,15 @@ package enum TransactionItem {
     }
 
     /// Reads the argument count of each command in turn.
-    struct Reader {
+    package struct Reader {
         let flags: UInt8
-        let commands: Int
+        package let commands: Int
         /// The KV.ONCE id.
         let id: ByteView?
         private var table: ByteReader
 
         /// Nil if the table does not match the arguments. Then no command executes.
-        init?(_ arguments: Arguments) {
+        package init?(_ arguments: Arguments) {
             table = ByteReader(arguments[arguments.count - 1])
             guard let flags = table.integer(UInt8.self), let commands = table.variable(), commands < UInt64(arguments.count)
             else { return nil }
@@ -46,7 +46,7 @@ package enum TransactionItem {
         }
 
         /// The argument count of the next command.
-        mutating func next() -> Int {
+        package mutating func next() -> Int {
             guard let count = table.variable() else {
                 unreachable("no command is read past the end of a transaction")
             }

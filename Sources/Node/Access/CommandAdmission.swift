@@ -94,6 +94,14 @@ final class CommandAdmission {
         return refuse(command, arguments, connection, "NOAUTH Authentication required.")
     }
 
+    /// Makes a local command linearizable: it waits until the node has applied a read index that was requested after the command arrived. Nil if
+    /// it may proceed.
+    func awaitCurrentState(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch?
+    {
+        authenticator.noteCommand(of: connection, rest: rest)
+        return authenticator.isConfirmed(connection) ? nil : awaitOrRefuse(command, arguments, connection)
+    }
+
     // MARK: without confirmed users
 
     private var isCutOff: Bool {

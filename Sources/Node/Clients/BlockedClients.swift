@@ -96,13 +96,11 @@ final class BlockedClients: NodeComponent {
         connection.noteReply(bytes: connection.output.count - before)
         if clients.countIfError(connection, from: before), let index = connection.owed?.index { recorder.noteFailed(index) }
         if delivery != 0 { awaitSending(delivery, connection) }
-        // The time for which it was blocked is not latency.
-        connection.owed?.taken = context.now.instant
-        recorder.noteDeferredReply(connection)
+        recorder.noteDeferredReplyAfterBlocking(connection)
         unblock(connection)
         connection.proposalsInFlight -= 1
         clients.didReply(connection)
-        clients.resumeIfIdle(connection)
+        clients.didAnswer(connection)
     }
 
     /// A command has popped an element without blocking, and its reply is in the output from `start` on. Returns false, and takes the reply back,

@@ -18,6 +18,8 @@ final class ClientConnection {
         case stateFile
         /// The driver reads or writes a file: KV.SNAPSHOT FETCH, ACL LOAD and SAVE.
         case file
+        /// WAIT and WAITAOF.
+        case replicas
     }
 
     /// The server mode reported to the client. It is fixed for the whole connection, because some libraries ask every server
@@ -51,6 +53,8 @@ final class ClientConnection {
     var proposalsInFlight = 0
     /// Reads that wait for a read index.
     var readsInFlight = 0
+    /// How many of those two kinds have been answered. It is also the *position* of the one that is answered next.
+    var answeredCount: UInt64 = 0
     /// The next command must wait: for earlier replies, for capacity, or for the client to read its output.
     var isStalled = false
     /// It is listed in `ClientPause.paused`.
@@ -103,10 +107,10 @@ final class ClientConnection {
     var transaction: QueuedTransaction?
     /// A WATCH is in effect.
     var isWatching = false
-    /// Replies that must be sent after those of proposals in flight. The object is kept for reuse.
-    var owedReplies: OwedReplies?
-    /// Whether `owedReplies` holds any.
-    var owesReplies = false
+    /// Replies that must be sent after those of commands in flight. The object is kept for reuse.
+    var queuedReplies: QueuedReplies?
+    /// Whether `queuedReplies` holds any.
+    var hasQueuedReplies: Bool = false
     /// Replies of `CLIENT REPLY OFF`, or of the one command after `SKIP`, are not written.
     var repliesAreOff = false
     var skipsNextReply = false
@@ -152,6 +156,11 @@ final class ClientConnection {
     /// Whether every command dispatched so far is answered.
     var isIdle: Bool { proposalsInFlight == 0 && readsInFlight == 0 && !owesLocalReply }
 
+    /// The position of the next command that is proposed or read. A proposal that only offers a script's source has no reply.
+    var nextPosition: UInt64 {
+        answeredCount + UInt64(readsInFlight + (hasOfferedScript ? 0 : proposalsInFlight))
+    }
+
     /// Whether the reply to a node-local command is deferred. Later commands wait for it.
     var owesLocalReply: Bool { waiting != nil }
 
@@ -166,11 +175,7 @@ final class ClientConnection {
             if !isIdle { return false }
             awaitsOutcome = false
         }
-        // CLIENT CACHING must stay in effect until the command that it applies to is answered.
-        if let tracking, transaction == nil, tracking.caching == .present {
-            if !isIdle { return false }
-            tracking.caching = .none
-        }
+        if let tracking, transaction == nil, tracking.caching == .present { tracking.endCaching(nextPosition: nextPosition) }
         if skipsReply { skipsReply = false }
         return true
     }

@@ -17,6 +17,14 @@ final class ClientDescriber {
         connection.login.claim?.name ?? replica.machine.users[id: connection.login.user]?.name ?? []
     }
 
+    /// The error for a client id that another node assigned; nil for any other id. Nodes can't act on each other's connections.
+    func errorForRemoteClient(_ id: UInt64) -> String? {
+        let client = ConnectionID(id)
+        guard !client.wasAssigned(by: context.id), let owner = replica.raft.configuration.members.first(where: client.wasAssigned)
+        else { return nil }
+        return "ERR client \(id) is a connection of node \(owner), and this is node \(context.id); send the command to that node"
+    }
+
     func describe(_ connection: ClientConnection) -> String {
         let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
         let idle = (context.now.instant - connection.lastCommandAt).rawValue / 1_000_000_000
@@ -28,7 +36,7 @@ final class ClientDescriber {
             (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
             + (connection.isBlocked ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
             + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
-        let flags = marks.isEmpty || marks == "T" ? "N" + marks : marks
+        let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"
             + " psub=\(listening.patterns) ssub=\(listening.shards)"

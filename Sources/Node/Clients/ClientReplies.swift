@@ -62,7 +62,6 @@ final class ClientReplies: ReplySink {
             writer.discards = true
             connection.skippedProposal = 0
         }
-        if connection.owesReplies { clients.releaseQueuedReplies(connection, before: item.number) }
         if writer.discards, case .command(let command) = machine.resolution, command.changesSubscriptions, !connection.isClosing {
             writer = ReplyWriter(connection.output, version: connection.version)
         }
@@ -73,7 +72,8 @@ final class ClientReplies: ReplySink {
         // A write replies with no more than it removes, and that must not be lost.
         if !machine.isPlainWrite { clients.limitReply(connection) }
         if case .transaction = item.kind {
-            transaction.begin(connection, taken: proposer.takenAt(item.number), discards: writer.discards)
+            transaction.begin(
+                connection, database: item.database, taken: proposer.takenAt(item.number), discards: writer.discards)
             machine.execute(reply: writer, host: transaction)
         } else {
             machine.execute(reply: writer)
@@ -110,8 +110,8 @@ final class ClientReplies: ReplySink {
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         connection.proposalsInFlight -= 1
         if !discards { clients.didReply(connection) }
-        if connection.owesReplies && connection.proposalsInFlight == 0 { clients.releaseQueuedReplies(connection, before: .max) }
-        clients.resumeIfIdle(connection)
+        // The offer of a script's source is not the answer to that script.
+        if !connection.hasOfferedScript { clients.didAnswer(connection) }
     }
 
     func deliver(after item: StateMachine.Item?) { deliveries.deliver(after: item) }
@@ -224,6 +224,7 @@ final class ClientReplies: ReplySink {
             }
             // The client would take later replies for the missing ones.
             connection.repliesAreOff = true
+            (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
             clients.close(connection, .afterOutput)
             meets("repliesUnknown")
             closed += 1

@@ -119,27 +119,35 @@ final class ClientTable: NodeComponent {
         context.statistics.countError(reply.slice(1, (reply.firstIndex(of: 0x20) ?? reply.count) - 1).text)
     }
 
-    /// Writes a reply that is known now. It is queued if earlier commands of the connection are still in the log.
-    ///
-    /// - Parameter last: the number of this node's last proposal.
-    func replyInOrder(_ connection: ClientConnection, after last: UInt64, _ write: (ReplyWriter) -> Void) {
-        check(connection.readsInFlight == 0, "replies are queued only after commands in the log")
-        if connection.proposalsInFlight == 0 {
-            write(connection.writer)
-            return didReply(connection)
-        }
-        let owed: OwedReplies = connection.owedReplies ?? OwedReplies()
-        connection.owedReplies = owed
-        connection.owesReplies = true
-        let before: Int = owed.bytes.count
-        write(ReplyWriter(owed.bytes, version: connection.version, discards: connection.writer.discards))
-        owed.note(owed.bytes.count - before, behind: last)
+    /// Writes a reply that is known now. It is queued if earlier commands of the connection are in flight.
+    func replyInOrder(_ connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
+        let start: Int = connection.output.count
+        write(connection.writer)
+        if connection.isIdle { didReply(connection) } else { queueReply(connection, from: start) }
     }
 
-    /// Moves the queued replies that precede the proposal with this number to the output.
-    func releaseQueuedReplies(_ connection: ClientConnection, before number: UInt64) {
-        connection.owedReplies?.release(before: number, to: connection.output)
-        if connection.owedReplies?.bytes.isEmpty ?? true { connection.owesReplies = false }
+    /// Takes the reply that begins at `start` out of the output, until the commands in flight are answered.
+    func queueReply(_ connection: ClientConnection, from start: Int) {
+        let queue: QueuedReplies = connection.queuedReplies ?? QueuedReplies()
+        connection.queuedReplies = queue
+        queue.append(connection.output.view.dropFirst(start), at: connection.nextPosition)
+        connection.hasQueuedReplies = queue.byteCount > 0
+        connection.output.truncate(to: start)
+    }
+
+    /// A proposed command or a read has been answered, and is no longer counted as in flight.
+    @inline(__always)
+    func didAnswer(_ connection: ClientConnection) {
+        connection.answeredCount &+= 1
+        if connection.hasQueuedReplies { releaseQueuedReplies(connection) }
+        resumeIfIdle(connection)
+    }
+
+    private func releaseQueuedReplies(_ connection: ClientConnection) {
+        guard let queue = connection.queuedReplies else { return }
+        queue.release(through: connection.answeredCount, to: connection.output)
+        connection.hasQueuedReplies = queue.byteCount > 0
+        check(!connection.hasQueuedReplies || !connection.isIdle, "a queued reply follows a command in flight")
         didReply(connection)
     }
 

@@ -11,8 +11,12 @@ import RESP
 /// - a read may follow earlier reads (they are served in order);
 /// - a read after an unanswered write goes through the log too;
 /// - a write after reads of the same turn moves those reads into the log, ahead of itself;
+/// - a local command that doesn't depend on earlier ones, such as PING or SELECT, runs at once, and its reply is queued;
 /// - everything else waits until the connection is idle. The connection is *stalled*, and its input is kept.
 final class Dispatcher {
+    /// A larger local command waits, because queueing its reply would copy it twice.
+    private static let queuedCommandBytesMax: Int = 64 << 10
+
     private let context: NodeContext
     private let replica: Replica
     private let scripts: ScriptSupervisor
@@ -22,6 +26,7 @@ final class Dispatcher {
     private let pause: ClientPause
     private let subscribers: Subscribers
     private let volatileChannels: VolatileChannels
+    private let describer: ClientDescriber
     private let authenticator: Authenticator
     private let admission: CommandAdmission
     private let busyScript: BusyScriptCommands
@@ -36,7 +41,8 @@ final class Dispatcher {
     init(
         _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable, _ monitors: MonitorFeed,
         _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ authenticator: Authenticator, _ admission: CommandAdmission, _ busyScript: BusyScriptCommands,
+        _ describer: ClientDescriber, _ authenticator: Authenticator, _ admission: CommandAdmission,
+        _ busyScript: BusyScriptCommands,
         _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
         _ local: LocalCommands
     ) {
@@ -49,6 +55,7 @@ final class Dispatcher {
         self.pause = pause
         self.subscribers = subscribers
         self.volatileChannels = volatileChannels
+        self.describer = describer
         self.authenticator = authenticator
         self.admission = admission
         self.busyScript = busyScript
@@ -155,15 +162,38 @@ final class Dispatcher {
         if command.runsScript, let outcome = reads.takeScript(command, arguments, from: connection) { return outcome }
         switch command.scope(of: arguments) {
         case .write:
-            if command.flags.contains(.pubsub), let outcome = volatileChannels.take(command, arguments, from: connection) {
+            if !command.flags.isDisjoint(with: [.pubsub, .admin]), let outcome = takeOutsideLog(command, connection) {
                 return outcome
             }
             return writes.take(command, arguments, from: connection)
         case .read: return reads.take(command, arguments, from: connection)
-        case .local:
-            if context.traits.local(command) == .multi { return transactions.begin(command, arguments, from: connection) }
-            return connection.isIdle ? runLocal(command, connection) : .mustWait
+        case .local: return dispatchLocal(command, connection, rest: rest)
         }
+    }
+
+    /// Nil if the write goes into the log.
+    private func takeOutsideLog(_ command: Command, _ connection: ClientConnection) -> Dispatch? {
+        // CLIENT UNBLOCK is the only such write of CLIENT.
+        if command.containerKind != .client { return volatileChannels.take(command, arguments, from: connection) }
+        guard let id = parseInteger(arguments[2]), let error = describer.errorForRemoteClient(UInt64(bitPattern: id)) else {
+            return nil
+        }
+        return clients.refuseInOrder(connection, error)
+    }
+
+    private func dispatchLocal(_ command: Command, _ connection: ClientConnection, rest: Int) -> Dispatch {
+        let kind: LocalCommand? = context.traits.local(command)
+        if isReplyQueueFull(connection) { return .mustWait }
+        if kind == .multi { return transactions.begin(command, arguments, from: connection) }
+        if !connection.isIdle && (kind?.mayRunAhead != true || arguments.byteCount > Dispatcher.queuedCommandBytesMax) {
+            return .mustWait
+        }
+        if kind == .configGet, context.configuration.hasClusterParameter(matching: arguments),
+            let outcome = admission.awaitCurrentState(command, arguments, from: connection, rest: rest)
+        {
+            return outcome
+        }
+        return runLocal(command, connection)
     }
 
     /// Nil if the command may proceed.
@@ -192,7 +222,7 @@ final class Dispatcher {
     }
 
     private func isReplyQueueFull(_ connection: ClientConnection) -> Bool {
-        connection.owedReplies?.bytes.count ?? 0 > context.options.limits.clientAheadBytesMax
+        connection.queuedReplies?.byteCount ?? 0 > context.options.limits.clientAheadBytesMax
     }
 
     private func runLocal(_ command: Command, _ connection: ClientConnection) -> Dispatch {
@@ -201,20 +231,25 @@ final class Dispatcher {
         connection.lastCommandName = command.fullName
         recorder.noteBypassedLog()
         let (errors, start) = (context.statistics.errorReplies, connection.output.count)
+        let runsAhead: Bool = !connection.isIdle
         local.run(command, arguments, for: connection)
         // Counted and shown afterwards: CONFIG RESETSTAT counts itself, and RESET is not shown to the monitor that it ends.
         recorder.count(command)
-        if monitors.isActive { monitors.show(command, arguments, from: connection) }
-        if let tracking = connection.tracking, command.containerKind != .client { tracking.noteCommand() }
         if context.statistics.errorReplies > errors || clients.countIfError(connection, from: start) {
             recorder.noteFailed(command.index)
+        }
+        if runsAhead { clients.queueReply(connection, from: start) }
+        if monitors.isActive { monitors.show(command, arguments, from: connection) }
+        if let tracking = connection.tracking {
+            tracking.applyCaching(at: connection.nextPosition, answered: connection.answeredCount)
+            if command.containerKind != .client { tracking.noteCommand() }
         }
         if connection.owesLocalReply {
             recorder.deferReply(command.index, arguments, connection)
         } else {
             recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
         }
-        clients.didReply(connection)
+        if !runsAhead { clients.didReply(connection) }
         return .taken
     }
 
@@ -237,7 +272,9 @@ final class Dispatcher {
             if context.traits.local(command) == .exec { transactions.unwatch(connection) }
         }
         // A refused command uses up CLIENT CACHING NO. After CACHING YES, tracking one key too many does no harm.
-        if let tracking = connection.tracking, tracking.options.contains(.optOut) { tracking.caching = .none }
+        if let tracking = connection.tracking, tracking.options.contains(.optOut) {
+            tracking.endCaching(nextPosition: connection.nextPosition)
+        }
         let start: Int = connection.output.count
         replica.table.replyError(resolution, arguments, connection.writer)
         clients.countIfError(connection, from: start)

@@ -37,6 +37,8 @@ final class ReadServer: NodeComponent {
     private var awaitingScript: Set<ConnectionID> = []
     /// The read that is being served.
     private let arguments: Arguments = Arguments()
+    /// The current command of a transaction.
+    private let innerArguments: Arguments = Arguments()
     /// For the simulator, while it is not nil: when each batch was taken, and the index that it was served at.
     var served: [(since: Instant, from: LogIndex)]?
 
@@ -63,8 +65,9 @@ final class ReadServer: NodeComponent {
     // MARK: taking
 
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if connection.proposalsInFlight > 0 {
-            // It must see the connection's unanswered writes, so it follows them through the log.
+        // It must see the connection's unanswered writes, so it follows them through the log. So does PUBSUB after any client's: libraries
+        // don't wait for the reply to SUBSCRIBE before they count subscribers on another connection.
+        if connection.proposalsInFlight > 0 || command.flags.contains(.pubsub) && proposer.queue.bytes > 0 {
             meets("readBehindWrites")
             return writes.take(command, arguments, from: connection)
         }
@@ -111,9 +114,9 @@ final class ReadServer: NodeComponent {
             guard let connection = clients[read.connection] else { continue }
             batch.decode(read, into: arguments)
             if connection.isSlowReader || connection.postponed != nil {
-                postpone(connection, database: read.database, of: batch)
+                postpone(read, connection, of: batch)
             } else {
-                execute(for: connection, database: read.database, of: batch, machine)
+                execute(read, for: connection, of: batch, machine)
             }
         }
     }
@@ -131,7 +134,11 @@ final class ReadServer: NodeComponent {
     }
 
     /// Executes the read in `arguments`.
-    private func execute(for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine) {
+    private func execute(
+        _ read: ReadQueue.Read, for connection: ClientConnection, of batch: ReadQueue.Batch, _ machine: StateMachine
+    ) {
+        let database: Int = read.database
+        if read.isTransaction { return executeTransaction(for: connection, database: database, of: batch, machine) }
         guard case .command(let command) = replica.table.resolve(arguments) else {
             unreachable("a queued read is a known command")
         }
@@ -139,14 +146,58 @@ final class ReadServer: NodeComponent {
         if command.runsScript && !prepareScript(command, connection, database: database, of: batch) { return }
         context.statistics.reads += 1
         let start: Int = connection.output.count
-        if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
         clients.limitReply(connection)
+        run(command, arguments, for: connection, database: database, of: batch, machine)
+        if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
+        finish(connection, command, database: database, since: batch.since, from: start, machine)
+    }
+
+    @inline(__always)
+    private func run(
+        _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch,
+        _ machine: StateMachine
+    ) {
+        if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
             random: context.random.next(), reply: connection.writer, user: connection.login.user,
             connection: connection.id.rawValue, notesUse: !connection.isNoTouch)
-        if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
-        finish(connection, command, database: database, since: batch.since, from: start, machine)
+    }
+
+    /// Executes the read-only transaction in `arguments`. It is atomic, because no entry is applied between its commands.
+    @inline(never)
+    private func executeTransaction(
+        for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
+    ) {
+        guard var table = TransactionItem.Reader(arguments) else { unreachable("a queued transaction is well-formed") }
+        check(replica.resync == nil, "a state that is being replaced is not read")
+        let start: Int = connection.output.count
+        var first: Int = 0
+        clients.limitReply(connection)
+        connection.writer.array(table.commands)
+        for _ in 0..<table.commands {
+            let count: Int = table.next()
+            innerArguments.take(arguments.views, from: first, count: count)
+            first += count
+            guard case .command(let command) = replica.table.resolve(innerArguments) else {
+                unreachable("a queued read is a command")
+            }
+            let replyStart: Int = connection.output.count
+            context.statistics.reads += 1
+            run(command, innerArguments, for: connection, database: database, of: batch, machine)
+            if connection.tracking != nil { tracker.noteFinished(command, innerArguments, by: connection) }
+            if !machine.execution.events.isEmpty { proposeMisses(database: database) }
+            if clients.countIfError(connection, from: replyStart) { recorder.noteFailed(command.index) }
+            recorder.noteAnswered(command.index, innerArguments, connection, taken: batch.since)
+            recorder.noteExecutedInTransaction(command, innerArguments, connection, database: database)
+        }
+        clients.endReplyLimit(connection, from: start, wasExecuted: false)
+        recorder.noteTransactionEnded(connection, database: database)
+        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        connection.noteReply(bytes: connection.output.count - start)
+        clients.didReply(connection)
+        connection.readsInFlight -= 1
+        clients.didAnswer(connection)
     }
 
     /// The read in `arguments` is executed, and its reply is in the output from `start` on.
@@ -163,7 +214,7 @@ final class ReadServer: NodeComponent {
         recorder.noteAnswered(command.index, arguments, connection, taken: since)
         clients.didReply(connection)
         connection.readsInFlight -= 1
-        clients.resumeIfIdle(connection)
+        clients.didAnswer(connection)
     }
 
     /// Key-miss events (`notify-keyspace-events m`) need the log: the read is not in it, and subscribers may be on any node.
@@ -201,7 +252,7 @@ final class ReadServer: NodeComponent {
             if let index = batch.index, index <= replica.machine.appliedIndex {
                 // It is confirmed, and only waits for its own connection.
                 batch.decode(read, into: arguments)
-                postpone(connection, database: read.database, of: batch)
+                postpone(read, connection, of: batch)
             } else {
                 waiting.reads.append(ReadQueue.Read(connection: connection.id, database: 0, offset: 0, argumentCount: 0))
                 waiting.refusal = error
@@ -213,15 +264,15 @@ final class ReadServer: NodeComponent {
         clients.replyError(connection, error)
         connection.hasOfferedScript = false
         connection.readsInFlight -= 1
-        clients.resumeIfIdle(connection)
+        clients.didAnswer(connection)
     }
 
     // MARK: postponed reads
 
-    private func postpone(_ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch) {
+    private func postpone(_ read: ReadQueue.Read, _ connection: ClientConnection, of batch: ReadQueue.Batch) {
         let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch()
         if waiting.reads.isEmpty { waiting.since = batch.since }
-        waiting.append(arguments, connection: connection.id, database: database)
+        waiting.append(arguments, connection: connection.id, database: read.database, isTransaction: read.isTransaction)
         waiting.wall = batch.wall
         connection.postponed = waiting
     }
@@ -239,7 +290,7 @@ final class ReadServer: NodeComponent {
                 continue
             }
             waiting.decode(read, into: arguments)
-            execute(for: connection, database: read.database, of: waiting, replica.machine)
+            execute(read, for: connection, of: waiting, replica.machine)
         }
         if waiting.served < waiting.reads.count { return }
         // Later reads stay after a script that went into the log.

@@ -167,7 +167,7 @@ final class WriteSubmitter: NodeComponent {
         if !fits { return false }
         for read in own {
             batch.decode(read, into: scratch)
-            propose(.command, scratch, for: connection, database: read.database)
+            propose(read.isTransaction ? .transaction : .command, scratch, for: connection, database: read.database)
         }
         let others: [ReadQueue.Read] = batch.reads[start...].filter { $0.connection != connection.id }
         batch.reads.replaceSubrange(start..., with: others)

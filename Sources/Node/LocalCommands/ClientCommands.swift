@@ -25,6 +25,8 @@ struct ClientCommands: LocalCommandFamily {
         case .clientUnpause:
             pause.end()
             connection.writer.ok()
+        // The only capability, `redirect`, is about replicas that refuse writes. No node does.
+        case .clientCapabilities: connection.writer.ok()
         case .clientHelp: CommandHelp.reply("CLIENT", Self.clientHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
@@ -104,13 +106,14 @@ struct ClientCommands: LocalCommandFamily {
 
     private static let clientHelp = [
         "CACHING (YES|NO)", "    In OPTIN or OPTOUT mode, set whether the next command's keys are tracked.",
+        "CAPA <capability> [<capability> ...]", "    Declare capabilities of the client. They have no effect.",
         "GETREDIR", "    Return the ID of the client that receives this connection's invalidations.",
         "GETNAME", "    Return this connection's name.",
         "ID", "    Return this connection's client ID.",
         "INFO", "    Return this connection's state and statistics.",
         "KILL <ip:port>", "    Close the connection with this client address.",
         "KILL <option> <value> [<option> <value> [...]]",
-        "    Close the connections that match all filters: ADDR, LADDR, TYPE, USER, SKIPME, ID.",
+        "    Close the connections that match all filters: ADDR, LADDR, TYPE, USER, SKIPME, ID, MAXAGE.",
         "LIST [TYPE type | ID id [id ...]]", "    Return information about the connections of this node.",
         "PAUSE <timeout> [WRITE|ALL]", "    Suspend the clients of this node for <timeout> milliseconds.",
         "REPLY (ON|OFF|SKIP)", "    Turn this connection's replies on or off, or skip the next one.",
@@ -175,11 +178,14 @@ struct ClientCommands: LocalCommandFamily {
         if let name = filter.user, machine.users[name: name] == nil {
             return replyError("ERR No such user '\(String(decoding: name, as: UTF8.self))'")
         }
+        if let error = filter.id.flatMap(node.describer.errorForRemoteClient) { return replyError(error) }
         var killed = 0
         for victim in clients.ordered where !victim.isClosing {
             if filter.skipsCaller && victim === connection { continue }
             if let name = filter.user, name != node.describer.userName(of: victim) { continue }
-            if !filter.matches(victim) || filter.type.map({ $0 != type(of: victim) }) ?? false { continue }
+            if !filter.matches(victim, at: context.now.instant) || filter.type.map({ $0 != type(of: victim) }) ?? false {
+                continue
+            }
             kill(victim)
             killed += 1
         }
@@ -220,6 +226,8 @@ private struct KillFilter {
     var localAddress: String?
     var type: ClientType?
     var user: [UInt8]?
+    /// MAXAGE: only connections that are at least this many seconds old.
+    var ageMin: UInt64 = 0
     var skipsCaller = true
 
     /// Reads the options from argument 2 on; returns the error to reply, or nil.
@@ -231,6 +239,10 @@ private struct KillFilter {
             if option.equalsIgnoringCase("id") {
                 guard let number = parseInteger(value), number > 0 else { return "ERR client-id should be greater than 0" }
                 id = UInt64(number)
+            } else if option.equalsIgnoringCase("maxage") {
+                guard let seconds = parseInteger(value) else { return "ERR maxage is not an integer or out of range" }
+                if seconds <= 0 { return "ERR maxage should be greater than 0" }
+                ageMin = UInt64(seconds)
             } else if option.equalsIgnoringCase("addr") {
                 address = value.text
             } else if option.equalsIgnoringCase("laddr") {
@@ -255,7 +267,8 @@ private struct KillFilter {
         return nil
     }
 
-    func matches(_ connection: ClientConnection) -> Bool {
+    func matches(_ connection: ClientConnection, at now: Instant) -> Bool {
+        if (now - connection.openedAt).rawValue / 1_000_000_000 < ageMin { return false }
         if let id, connection.id.rawValue != id { return false }
         if let address, connection.address != address { return false }
         if let localAddress, connection.localAddress != localAddress { return false }

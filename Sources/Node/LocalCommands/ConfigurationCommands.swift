@@ -26,17 +26,7 @@ struct ConfigurationCommands: LocalCommandFamily {
         var found: [(String, String)] = []
         for parameter in currentParameters {
             for name in [parameter.name, parameter.alias].compactMap({ $0 }) {
-                var text = name
-                let isHidden = Self.hiddenParameters.contains(name)
-                let matches = text.withUTF8 { bytes in
-                    let name = ByteView(UnsafeRawBufferPointer(bytes))
-                    return (2..<arguments.count).contains {
-                        isHidden
-                            ? arguments[$0].text.lowercased().utf8.elementsEqual(bytes)
-                            : globMatch(arguments[$0], name, ignoringCase: true)
-                    }
-                }
-                if matches { found.append((name, parameter.value)) }
+                if ServerConfiguration.isName(name, matchedBy: arguments) { found.append((name, parameter.value)) }
             }
         }
         let writer = connection.writer
@@ -46,9 +36,6 @@ struct ConfigurationCommands: LocalCommandFamily {
             writer.bulk(text: value)
         }
     }
-
-    /// Redis's test-only parameters. As in Redis, CONFIG GET shows them only when asked by exact name.
-    private static let hiddenParameters: Set<String> = ["key-load-delay", "rdb-key-save-delay"]
 
     /// All parameters, with the values of the replicated ones taken from the state machine.
     private var currentParameters: [ServerConfiguration.Parameter] {
@@ -128,4 +115,27 @@ struct ConfigurationCommands: LocalCommandFamily {
         "RESETSTAT", "    Reset the counters in INFO.",
         "REWRITE", "    Not supported: kvd never writes its configuration file.",
     ]
+}
+
+extension ServerConfiguration {
+    /// Redis's test-only parameters. As in Redis, CONFIG GET shows them only when asked by exact name.
+    private static let hiddenParameters: Set<String> = ["key-load-delay", "rdb-key-save-delay"]
+
+    /// Whether one of the patterns of a CONFIG GET matches this name.
+    fileprivate static func isName(_ name: String, matchedBy arguments: Arguments) -> Bool {
+        if hiddenParameters.contains(name) { return (2..<arguments.count).contains { arguments[$0].text.lowercased() == name } }
+        return Array(name.utf8).withView { name in
+            (2..<arguments.count).contains { globMatch(arguments[$0], name, ignoringCase: true) }
+        }
+    }
+
+    /// Whether a CONFIG GET asks for a parameter that another node may have changed.
+    func hasClusterParameter(matching arguments: Arguments) -> Bool {
+        parameters.contains { parameter in
+            parameter.isReplicated
+                && [parameter.name, parameter.alias].contains {
+                    $0.map { ServerConfiguration.isName($0, matchedBy: arguments) } == true
+                }
+        }
+    }
 }

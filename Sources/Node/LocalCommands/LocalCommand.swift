@@ -29,6 +29,7 @@ enum LocalCommand: String, CaseIterable {
     case clientTracking = "client|tracking"
     case clientTrackingInfo = "client|trackinginfo"
     case clientCaching = "client|caching"
+    case clientCapabilities = "client|capa"
     case clientHelp = "client|help"
     case configGet = "config|get"
     case configSet = "config|set"
@@ -109,6 +110,18 @@ enum LocalCommand: String, CaseIterable {
     var repliesLater: Bool {
         switch self {
         case .debugSleep, .debugReload, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
+        default: false
+        }
+    }
+
+    /// Whether it can run while earlier commands of its connection are in flight, with its reply queued: the reply does not depend on those
+    /// commands, and they are not affected by what it changes.
+    var mayRunAhead: Bool {
+        switch self {
+        case .ping, .echo, .select, .asking, .readonly, .readwrite, .clusterKeySlot, .clientCaching, .clientID, .clientGetName,
+            .clientSetName, .clientSetInfo, .clientCapabilities, .clientGetRedirection, .clientNoEvict, .commandCount,
+            .commandGetKeys, .commandGetKeysAndFlags, .aclWhoAmI:
+            true
         default: false
         }
     }

@@ -25,6 +25,7 @@ final class LocalCommands: ScriptNode {
     private let authenticator: Authenticator
     private let transactions: Transactions
     private let writes: WriteSubmitter
+    private let replicaWaits: ReplicaWaits
     private let shutdown: Shutdown
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
@@ -37,7 +38,8 @@ final class LocalCommands: ScriptNode {
         _ verifier: ReloadVerifier, _ budget: BackgroundBudget, _ snapshots: SnapshotCoordinator, _ parts: SnapshotPartWriter,
         _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
         _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
-        _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ shutdown: Shutdown
+        _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
+        _ shutdown: Shutdown
     ) {
         self.view = view
         self.archive = archive
@@ -60,10 +62,11 @@ final class LocalCommands: ScriptNode {
         self.authenticator = authenticator
         self.transactions = transactions
         self.writes = writes
+        self.replicaWaits = replicaWaits
         self.shutdown = shutdown
     }
 
-    func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {
+    func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection, inTransaction: Bool = false) {
         guard let local = view.context.traits.local(command) else {
             check(command.isContainer, "the node answers every local command of the table")
             return clients.replyError(connection, "ERR wrong number of arguments for '\(command.fullName)' command")
@@ -85,7 +88,7 @@ final class LocalCommands: ScriptNode {
         case .aclCategories, .aclGeneratePassword, .aclHelp, .aclLoad, .aclLog, .aclSave, .aclWhoAmI:
             accessCommands(call).run(local)
         case .clientID, .clientGetName, .clientSetName, .clientSetInfo, .clientInfo, .clientList, .clientKill, .clientReply,
-            .clientNoEvict, .clientNoTouch, .clientPause, .clientUnpause, .clientHelp:
+            .clientNoEvict, .clientNoTouch, .clientPause, .clientUnpause, .clientCapabilities, .clientHelp:
             ClientCommands(call: call, clients: clients, subscribers: subscribers, pause: pause).run(local)
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: tracker).run(local)
@@ -93,7 +96,7 @@ final class LocalCommands: ScriptNode {
             ConfigurationCommands(call: call, recorder: recorder, writes: writes).run(local)
         case .info: InfoCommand(call: call, recorder: recorder).info()
         case .role, .wait, .waitaof, .failover, .psync, .replconf, .replicaof, .slaveof, .sync:
-            ReplicationCommands(call: call).run(local)
+            ReplicationCommands(call: call, waits: replicaWaits, mayBlock: !inTransaction).run(local)
         case .slowLogGet, .slowLogLength, .slowLogReset, .slowLogHelp, .latencyDoctor, .latencyGraph, .latencyHelp,
             .latencyHistogram,
             .latencyHistory, .latencyLatest, .latencyReset:

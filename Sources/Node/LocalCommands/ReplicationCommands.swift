@@ -11,6 +11,8 @@ import RESP
 /// (`raft_role` and `raft_leader` in the INFO section `coracle`, and KV.STATUS).
 struct ReplicationCommands: LocalCommandFamily {
     let call: LocalCall
+    let waits: ReplicaWaits
+    let mayBlock: Bool
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -39,17 +41,16 @@ struct ReplicationCommands: LocalCommandFamily {
 
     // MARK: WAIT
 
-    /// WAIT: every acknowledged write is already on a majority. Returns the number of other nodes known to have all committed
-    /// entries. A follower knows this only of a majority.
+    /// WAIT: every acknowledged write is already on a quorum, so only a client that asks for more replicas waits.
     private func wait() {
-        if parseInteger(arguments[1]) == nil {
+        guard let wanted = parseInteger(arguments[1]) else {
             return replyError("ERR value is not an integer or out of range")
         }
         guard let timeout = parseInteger(arguments[2]) else {
             return replyError("ERR timeout is not an integer or out of range")
         }
         if timeout < 0 { return replyError("ERR timeout is negative") }
-        connection.writer.integer(followersReached)
+        wait(for: wanted, milliseconds: timeout, reportsLocalDisk: false)
     }
 
     /// WAITAOF: like WAIT, but counts disks. An acknowledged write is on the disks of a majority, which is reported as one local
@@ -66,16 +67,13 @@ struct ReplicationCommands: LocalCommandFamily {
             return replyError("ERR timeout is not an integer or out of range")
         }
         if timeout < 0 { return replyError("ERR timeout is negative") }
-        connection.writer.array(2)
-        connection.writer.integer(1)
-        connection.writer.integer(followersReached)
+        wait(for: wanted, milliseconds: timeout, reportsLocalDisk: true)
     }
 
-    /// The number of nodes known to have all committed entries on disk, minus one.
-    private var followersReached: Int {
-        let majority = raft.configuration.voters.count / 2
-        if raft.role != .leader { return majority }
-        return max(majority, raft.peers.filter { $0.matchIndex >= raft.commitIndex }.count)
+    private func wait(for replicas: Int64, milliseconds: Int64, reportsLocalDisk: Bool) {
+        // A century, which keeps the deadline within range.
+        let timeout: Nanoseconds = .milliseconds(UInt64(min(milliseconds, 100 * 365 * 86_400_000)))
+        waits.wait(connection, replicas: Int(replicas), timeout: mayBlock ? timeout : nil, reportsLocalDisk: reportsLocalDisk)
     }
 
     /// Rejects the commands of Redis's own replication, which has no equivalent here.

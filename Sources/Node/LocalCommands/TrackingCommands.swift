@@ -56,7 +56,9 @@ struct TrackingCommands: LocalCommandFamily {
                     return nil
                 }
                 guard let number = UInt64(exactly: number), let target = node.clients[number], !target.isClosing else {
-                    replyError("ERR The client ID you want redirect to does not exist")
+                    replyError(
+                        node.describer.errorForRemoteClient(UInt64(bitPattern: number))
+                            ?? "ERR The client ID you want redirect to does not exist")
                     return nil
                 }
                 request.redirection = number

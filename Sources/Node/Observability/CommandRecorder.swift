@@ -52,6 +52,19 @@ final class CommandRecorder: NodeComponent {
         context.statistics.commandCounts[command.index].calls += 1
     }
 
+    /// Counts a command of a transaction when it is executed, and shows it to monitors. Its client may have selected another database since.
+    func noteExecutedInTransaction(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, database: Int) {
+        count(command)
+        if monitors.isActive { monitors.show(command, arguments, from: connection, database: database) }
+    }
+
+    /// Monitors see EXEC after the transaction's commands.
+    func noteTransactionEnded(_ connection: ClientConnection, database: Int) {
+        guard monitors.isActive, let exec = replica.table.find(ByteView("exec")) else { return }
+        scratch.replace(with: [Array("exec".utf8)])
+        monitors.show(exec, scratch, from: connection, database: database)
+    }
+
     func noteBypassedLog() { bypassedLogAt = context.now.instant }
     func noteFailed(_ index: Int) { context.statistics.commandCounts[index].failed += 1 }
     func noteRejected(_ command: Command) { context.statistics.commandCounts[command.index].rejected += 1 }
@@ -95,6 +108,12 @@ final class CommandRecorder: NodeComponent {
         guard let owed = connection.owed.take() else { return }
         scratch.replace(with: owed.words)
         noteAnswered(owed.index, scratch, connection, taken: owed.taken)
+    }
+
+    /// The same for a command that was blocked. That time is not latency.
+    func noteDeferredReplyAfterBlocking(_ connection: ClientConnection) {
+        connection.owed?.taken = context.now.instant
+        noteDeferredReply(connection)
     }
 
     /// Moves the current run into the histograms. Call before reading them.

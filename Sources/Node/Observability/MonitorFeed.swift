@@ -40,12 +40,12 @@ final class MonitorFeed {
     }
 
     /// Administrative commands and passwords are not shown.
-    func show(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
+    func show(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, database: Int? = nil) {
         if command.flags.contains(.admin) { return }
         // Redis sets this flag on scripts because it shows them at a different point. Here they are shown on arrival, like all
         // commands.
         if command.flags.contains(.skipMonitor) && !command.categories.contains(.scripting) { return }
-        let line: ByteBuffer = beginLine(database: connection.database, caller: connection.address)
+        let line: ByteBuffer = beginLine(database: database ?? connection.database, caller: connection.address)
         let secrets = Set(context.traits.secretArguments(command.index, arguments))
         for index in 0..<arguments.count {
             line.append(shown: secrets.contains(index) ? ByteView("(redacted)") : arguments[index])

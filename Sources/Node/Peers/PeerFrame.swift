@@ -26,6 +26,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case pulse = 10
     /// Keys that the sender's clients have read (`KeyUsage`). Since cluster version 4.
     case keyUsage = 11
+    /// Asks or confirms that an entry is on disk (`LogProbe`). Since cluster version 5.
+    case logProbe = 12
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFilePiece`).
@@ -39,7 +41,8 @@ package enum PeerFrameType: UInt8, Sendable {
     package var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .keyUsage, .challenge, .proof:
+        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .keyUsage, .logProbe, .challenge,
+            .proof:
             false
         }
     }

@@ -22,6 +22,7 @@ final class PeerRouter: PeerTransportDelegate {
     private let snapshots: SnapshotCoordinator
     private let subscribers: Subscribers
     private let volatileChannels: VolatileChannels
+    private let replicaWaits: ReplicaWaits
     private let memory: MemoryManager
     private let shutdown: Shutdown
 
@@ -30,7 +31,7 @@ final class PeerRouter: PeerTransportDelegate {
         _ busyKeepalive: BusyKeepalive, _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives,
         _ handshake: Handshake, _ sender: StateFileSender, _ fetcher: StateFileFetcher, _ installer: StateInstaller,
         _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ memory: MemoryManager, _ shutdown: Shutdown
+        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown
     ) {
         self.context = context
         self.transport = transport
@@ -49,6 +50,7 @@ final class PeerRouter: PeerTransportDelegate {
         self.snapshots = snapshots
         self.subscribers = subscribers
         self.volatileChannels = volatileChannels
+        self.replicaWaits = replicaWaits
         self.memory = memory
         self.shutdown = shutdown
     }
@@ -99,6 +101,7 @@ final class PeerRouter: PeerTransportDelegate {
         case .presence: keepalives.take(frame.payload, from: peer, on: link)
         case .clientAddress: handshake.takeClientAddress(frame.payload, from: peer)
         case .keyUsage where isOwnGroup: memory.takeKeyUsage(frame.payload, on: link)
+        case .logProbe where isOwnGroup: replicaWaits.takeProbe(frame.payload, from: peer, on: link)
         case .message where isOwnGroup: volatileChannels.takeFromPeer(frame.payload, on: link)
         case .stateFileRequest where isOwnGroup: sender.takeRequest(frame.payload, from: peer, on: link)
         case .stateFilePiece where isOwnGroup: fetcher.takeChunk(frame.payload, from: peer, on: link)

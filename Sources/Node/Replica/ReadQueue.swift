@@ -5,13 +5,15 @@ import RESP
 /// Reads of this node's clients that wait for a read index (thesis, section 6.4). All reads of a turn share one request. A batch
 /// waits first for the leader to grant an index, then for the state machine to reach that index.
 struct ReadQueue {
-    /// One read-only command.
+    /// One read-only command or transaction.
     struct Read {
         let connection: ConnectionID
         let database: Int
         /// The offset of its first argument in the batch's `bytes`.
         let offset: Int
         let argumentCount: Int
+        /// The arguments are those of a `TransactionItem`.
+        var isTransaction: Bool = false
         /// The read was rejected. It only holds the position of its error reply among postponed reads.
         var isRefused: Bool { argumentCount == 0 }
     }
@@ -41,14 +43,17 @@ struct ReadQueue {
         var refusal = ""
 
         /// Adds a read.
-        func append(_ arguments: Arguments, connection: ConnectionID, database: Int) {
+        func append(_ arguments: Arguments, connection: ConnectionID, database: Int, isTransaction: Bool = false) {
             let offset = bytes.count
             for index in 0..<arguments.count {
                 let argument = arguments[index]
                 bytes.append(variable: UInt64(argument.count))
                 bytes.append(argument)
             }
-            reads.append(Read(connection: connection, database: database, offset: offset, argumentCount: arguments.count))
+            reads.append(
+                Read(
+                    connection: connection, database: database, offset: offset, argumentCount: arguments.count,
+                    isTransaction: isTransaction))
         }
 
         /// Points `arguments` at those of a read.

@@ -9,11 +9,14 @@ import Testing
         let bench = try Bench()
         let connection = bench.connect()
         connection.proposalsInFlight = 1
-        bench.clients.replyInOrder(connection, after: 7) { $0.ok() }
-        bench.clients.releaseQueuedReplies(connection, before: 7)
-        #expect(connection.output.isEmpty && connection.owesReplies)
-        bench.clients.releaseQueuedReplies(connection, before: 8)
-        #expect(connection.output.view.text == "+OK\r\n" && !connection.owesReplies)
+        connection.readsInFlight = 1
+        bench.clients.replyInOrder(connection) { $0.ok() }
+        connection.proposalsInFlight = 0
+        bench.clients.didAnswer(connection)
+        #expect(connection.output.isEmpty && connection.hasQueuedReplies)
+        connection.readsInFlight = 0
+        bench.clients.didAnswer(connection)
+        #expect(connection.output.view.text == "+OK\r\n" && !connection.hasQueuedReplies)
     }
 
     @Test func readingPausesOnlyForAWaitThatEndsByItself() throws {

@@ -1,3 +1,5 @@
+import Base
+
 /// A connection's CLIENT TRACKING settings.
 final class ClientTracking {
     struct Options: OptionSet {
@@ -27,17 +29,37 @@ final class ClientTracking {
     /// The REDIRECT target has closed.
     var isBroken = false
     var caching = Caching.none
+    /// The positions (`ClientConnection.answeredCount`) of the commands in flight to which CLIENT CACHING applies.
+    private var cachingPositions: RingBuffer<UInt64> = RingBuffer()
     /// The BCAST prefixes, sorted.
     var prefixes: [[UInt8]] = []
 
     /// The tracking flags in CLIENT LIST.
     var marks: String { "t" + (isBroken ? "R" : "") + (options.contains(.broadcasts) ? "B" : "") }
 
-    /// Whether the keys that the current command reads are tracked.
-    var notesKeys: Bool {
+    /// Whether the keys that the command at this position reads are tracked.
+    func notesKeys(at position: UInt64) -> Bool {
         if options.contains(.broadcasts) { return false }
-        if options.contains(.optIn) { return caching == .present }
-        return !options.contains(.optOut) || caching != .present
+        forgetCaching(before: position)
+        let isGiven: Bool = cachingPositions.first == position
+        return options.contains(.optIn) ? isGiven : !options.contains(.optOut) || !isGiven
+    }
+
+    /// Call after a local command. If it was CLIENT CACHING, that applies to the command at `position`.
+    func applyCaching(at position: UInt64, answered: UInt64) {
+        if caching != .next || cachingPositions.last == position { return }
+        forgetCaching(before: answered)
+        cachingPositions.append(position)
+    }
+
+    /// The command after CLIENT CACHING has been dispatched. If it was answered at once, it took no position and leaves none marked.
+    func endCaching(nextPosition: UInt64) {
+        caching = .none
+        if cachingPositions.last == nextPosition { _ = cachingPositions.popLast() }
+    }
+
+    private func forgetCaching(before position: UInt64) {
+        while let first = cachingPositions.first, first < position { _ = cachingPositions.popFirst() }
     }
 
     /// Call when a command is dispatched. A preceding CLIENT CACHING applies to that command only.

@@ -85,7 +85,7 @@ final class KeyTracker: NodeComponent {
 
     /// Notes the keys that a command of a tracking client reads.
     func noteRead(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, inTransaction: Bool = false) {
-        if !KeyTracker.isRead(command) || connection.tracking?.notesKeys != true { return }
+        if !KeyTracker.isRead(command) || connection.tracking?.notesKeys(at: connection.answeredCount) != true { return }
         noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
     }
 
@@ -94,7 +94,9 @@ final class KeyTracker: NodeComponent {
     func noteFinished(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, from start: Int = 0) {
         // A command that the last leader confirmed may finish long after it is gone. Its result must be invalidated too.
         hasFlushedWithoutLeader = false
-        if !command.categories.contains(.scripting) || connection.tracking?.notesKeys != true { return }
+        if !command.categories.contains(.scripting) || connection.tracking?.notesKeys(at: connection.answeredCount) != true {
+            return
+        }
         let call: Int? = replica.machine.execution.deliveries.list[start...].firstIndex { delivery in
             if case .called(let called, _, _, _) = delivery {
                 called._withUnsafeGuaranteedRef { KeyTracker.isRead($0) }

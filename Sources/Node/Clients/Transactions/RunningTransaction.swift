@@ -12,12 +12,12 @@ final class RunningTransaction: TransactionHost {
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int
         var deliveryStart: Int = 0
+        var database: Int
     }
 
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
-    private let monitors: MonitorFeed
     private let recorder: CommandRecorder
     private let tracker: KeyTracker
     private let local: LocalCommands
@@ -25,31 +25,27 @@ final class RunningTransaction: TransactionHost {
     private let arguments: Arguments = Arguments()
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
+        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ tracker: KeyTracker, _ local: LocalCommands
     ) {
         self.context = context
         self.replica = replica
         self.clients = clients
-        self.monitors = monitors
         self.recorder = recorder
         self.tracker = tracker
         self.local = local
     }
 
-    func begin(_ connection: ClientConnection, taken: Instant?, discards: Bool) {
+    func begin(_ connection: ClientConnection, database: Int, taken: Instant?, discards: Bool) {
         // The replies of local commands are skipped with the others.
         connection.skipsReply = discards
-        state = State(connection: connection, taken: taken, replyStart: connection.output.count)
+        state = State(connection: connection, taken: taken, replyStart: connection.output.count, database: database)
     }
 
     func end() {
-        guard let connection = state.take()?.connection else { unreachable("a transaction that ends has begun") }
-        connection.skipsReply = false
-        if monitors.isActive, let exec = replica.table.find(ByteView("exec")) {
-            arguments.replace(with: [Array("exec".utf8)])
-            monitors.show(exec, arguments, from: connection)
-        }
+        guard let ended = state.take() else { unreachable("a transaction that ends has begun") }
+        ended.connection.skipsReply = false
+        recorder.noteTransactionEnded(ended.connection, database: ended.database)
     }
 
     /// Stops accompanying the transaction; returns whether there was one.
@@ -64,9 +60,10 @@ final class RunningTransaction: TransactionHost {
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
         } else {
-            local.run(command, arguments, for: connection)
+            local.run(command, arguments, for: connection, inTransaction: true)
         }
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
+        connection.tracking?.applyCaching(at: connection.answeredCount, answered: connection.answeredCount)
         connection.tracking?.noteCommand()
         check(!connection.owesLocalReply, "within a transaction a node answers at once")
         return connection.writer
@@ -75,15 +72,17 @@ final class RunningTransaction: TransactionHost {
     func didExecute(_ command: Command, _ words: Arguments) {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
-        connection.database = replica.machine.execution.database
-        recorder.count(command)
+        let database: Int = replica.machine.execution.database
+        // Only a transaction with SELECT holds back the commands that follow it, which may select a database themselves.
+        if command.kind == .select { connection.database = database }
+        state?.database = database
+        recorder.noteExecutedInTransaction(command, words, connection, database: database)
         if connection.tracking != nil {
             tracker.noteRead(command, words, by: connection, inTransaction: true)
             tracker.noteFinished(command, words, by: connection, from: current.deliveryStart)
         }
         if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
         if let taken = current.taken { recorder.noteAnswered(command.index, words, connection, taken: taken) }
-        if monitors.isActive { monitors.show(command, words, from: connection) }
         state?.replyStart = connection.output.count
         state?.deliveryStart = replica.machine.execution.deliveries.list.count
     }

@@ -3,12 +3,14 @@ import Database
 import RESP
 
 /// MULTI up to EXEC. The commands in between are checked and queued here, and EXEC proposes them as one item (`TransactionItem`).
+/// A transaction that only reads takes the read path instead.
 final class Transactions: NodeComponent {
     private static let abortPrefix: String = "EXECABORT Transaction discarded because of: "
 
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
+    private let reads: ReadIndexQueue
     private let space: DiskSpace
     private let clients: ClientTable
     private let recorder: CommandRecorder
@@ -19,12 +21,14 @@ final class Transactions: NodeComponent {
     private(set) var queuedBytes: Int = 0
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ space: DiskSpace, _ clients: ClientTable,
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ reads: ReadIndexQueue, _ space: DiskSpace,
+        _ clients: ClientTable,
         _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ writes: WriteSubmitter
     ) {
         self.context = context
         self.replica = replica
         self.proposer = proposer
+        self.reads = reads
         self.space = space
         self.clients = clients
         self.recorder = recorder
@@ -35,11 +39,10 @@ final class Transactions: NodeComponent {
 
     /// MULTI outside of a transaction.
     func begin(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if connection.readsInFlight > 0 && !writes.moveReadsIntoLog(of: connection) { return .mustWait }
         connection.beginReply()
         recorder.noteTaken(command, arguments, from: connection)
         connection.transaction = QueuedTransaction()
-        reply(connection) { $0.ok() }
+        clients.replyInOrder(connection) { $0.ok() }
         return .taken
     }
 
@@ -62,7 +65,7 @@ final class Transactions: NodeComponent {
             recorder.noteTaken(command, arguments, from: connection)
             drop(connection)
             unwatch(connection)
-            reply(connection) { $0.ok() }
+            clients.replyInOrder(connection) { $0.ok() }
         case .quit, .reset:
             if !connection.isIdle { return .mustWait }
             drop(connection)
@@ -103,13 +106,9 @@ final class Transactions: NodeComponent {
 
     // MARK: replies
 
-    private func reply(_ connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
-        clients.replyInOrder(connection, after: proposer.lastNumber, write)
-    }
-
     private func replyError(_ connection: ClientConnection, _ text: String) {
         context.statistics.countError(text)
-        reply(connection) { $0.error(text: text) }
+        clients.replyInOrder(connection) { $0.error(text: text) }
     }
 
     /// Refuses a command between MULTI and EXEC, which makes EXEC fail.
@@ -175,7 +174,7 @@ final class Transactions: NodeComponent {
         connection.beginReply()
         connection.lastCommandAt = context.now.instant
         connection.lastCommandName = command.fullName
-        reply(connection) { $0.simple("QUEUED") }
+        clients.replyInOrder(connection) { $0.simple("QUEUED") }
     }
 
     /// Checks a command, and rewrites it into the form in which it is queued. Returns the error if it can't be queued.
@@ -268,12 +267,19 @@ final class Transactions: NodeComponent {
             connection.beginReply()
             recorder.noteTaken(command, arguments, from: connection)
             drop(connection)
-            reply(connection) { $0.array(0) }
+            clients.replyInOrder(connection) { $0.array(0) }
             return .taken
         }
+        let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
+        // Watched keys and KV.ONCE ids are replicated state, and a read must see the connection's unanswered writes.
+        if transaction.onlyReads && !connection.isWatching && id == nil && connection.proposalsInFlight == 0 && !isLarge
+            && !connection.skipsNextReply
+        {
+            return takeAsRead(command, transaction, connection)
+        }
+        if connection.readsInFlight > 0 && !writes.moveReadsIntoLog(of: connection) { return .mustWait }
         if connection.proposalsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
         if !writes.mayRunAhead(expectedBytes: transaction.expectedBytes, of: connection) { return .mustWait }
-        let isLarge: Bool = transaction.bytes.count > context.options.limits.unfragmentedBytesMax
         if writes.isQueueFull || isLarge && writes.hasLargeCommand { return .noCapacity }
         // Monitors see EXEC after the transaction's commands (`RunningTransaction`).
         recorder.noteTakenWithoutShowing(command, from: connection)
@@ -284,6 +290,17 @@ final class Transactions: NodeComponent {
         if isLarge { return writes.beginLarge(.transaction, transaction.words, in: transaction.bytes, for: connection) }
         writes.propose(.transaction, transaction.words, for: connection, database: connection.database)
         if connection.skipsNextReply { writes.skipLastReply(connection) }
+        return .taken
+    }
+
+    private func takeAsRead(_ exec: Command, _ transaction: QueuedTransaction, _ connection: ClientConnection) -> Dispatch {
+        if connection.readsInFlight >= context.options.limits.clientProposalsMax { return .mustWait }
+        recorder.noteTakenWithoutShowing(exec, from: connection)
+        recorder.noteBypassedLog()
+        drop(connection)
+        transaction.close(watches: false, once: nil)
+        reads.open().append(transaction.words, connection: connection.id, database: connection.database, isTransaction: true)
+        connection.readsInFlight += 1
         return .taken
     }
 }

@@ -1,0 +1,84 @@
+import Base
+import Testing
+
+@testable import Node
+
+/// Commands whose answer in Redis comes from one process, and here involves other nodes or connections.
+@Suite struct CrossNodeClientTests {
+    private let cluster: MiniCluster
+    private let leader: Int
+    private var follower: MiniCluster.Machine { cluster.machines[(leader + 1) % 3] }
+
+    init() throws {
+        cluster = try MiniCluster(3)
+        leader = cluster.elect()
+        cluster.run(milliseconds: 1000)
+    }
+
+    @Test(arguments: [0, 1]) func waitCountsAllReplicasOnAnyNode(offset: Int) {
+        let machine = cluster.machines[(leader + offset) % 3]
+        #expect(cluster.ask("SET a 1\r\nWAIT 2 0\r\nWAITAOF 1 2 0", machine) == "+OK\r\n:2\r\n*2\r\n:1\r\n:2\r\n")
+    }
+
+    @Test(arguments: [0, 1]) func waitBlocksUntilALaggingNodeHasTheWrite(offset: Int) {
+        let machine = cluster.machines[(leader + offset) % 3]
+        let lagging = cluster.machines[(leader + 2) % 3]
+        cluster.holds = { machine, _ in machine === lagging }
+        let (patient, hurried) = (cluster.connect(machine), cluster.connect(machine))
+        cluster.send("SET a 1\r\nWAIT 2 0\r\nPING\r\n", patient, machine)
+        cluster.send("SET b 1\r\nWAIT 2 100\r\n", hurried, machine)
+        cluster.run(milliseconds: 90)
+        #expect(cluster.take(patient, machine) == "+OK\r\n" && cluster.take(hurried, machine) == "+OK\r\n")
+        cluster.run(milliseconds: 200)
+        #expect(cluster.take(patient, machine) == "" && cluster.take(hurried, machine) == ":1\r\n")
+        cluster.holds = { _, _ in false }
+        cluster.run(milliseconds: 20)
+        #expect(cluster.take(patient, machine) == ":2\r\n+PONG\r\n")
+    }
+
+    @Test func waitDoesNotBlockInATransaction() {
+        #expect(cluster.ask("MULTI\r\nWAIT 9 0\r\nEXEC", follower) == "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+    }
+
+    @Test func pubsubCountsASubscriptionThatIsStillInFlight() {
+        let (subscriber, asker) = (cluster.connect(follower), cluster.connect(follower))
+        cluster.send("SUBSCRIBE news\r\n", subscriber, follower)
+        cluster.send("PUBSUB NUMSUB news\r\n", asker, follower)
+        cluster.run(milliseconds: 20)
+        #expect(cluster.take(asker, follower) == "*2\r\n$4\r\nnews\r\n:1\r\n")
+    }
+
+    @Test func anIsolatedNodeRefusesClusterParametersAndReportsItsOwn() {
+        cluster.confirmsLogins = true
+        let client = cluster.connect(follower)
+        cluster.send("PING\r\n", client, follower)
+        cluster.run(milliseconds: 20)
+        #expect(cluster.take(client, follower) == "+PONG\r\n")
+        cluster.severed = [((leader + 1) % 3, leader), ((leader + 1) % 3, (leader + 2) % 3)]
+        for (one, other) in cluster.severed { cluster.disconnect(one, other) }
+        #expect(cluster.ask("CONFIG SET hash-max-listpack-entries 7", cluster.machines[leader]) == "+OK\r\n")
+        cluster.send("CONFIG GET timeout\r\nCONFIG GET hash-max-listpack-entries\r\n", client, follower)
+        cluster.run(milliseconds: 20)
+        #expect(cluster.take(client, follower) == "*2\r\n$7\r\ntimeout\r\n$1\r\n0\r\n")
+        cluster.run(milliseconds: 10_000)
+        #expect(cluster.take(client, follower).hasPrefix("-CLUSTERDOWN"))
+        cluster.severed = []
+        cluster.run(milliseconds: 5000)
+        #expect(cluster.ask("CONFIG GET hash-max-listpack-entries", follower).hasSuffix("$1\r\n7\r\n"))
+    }
+
+    @Test(arguments: ["CLIENT KILL ID", "CLIENT UNBLOCK", "CLIENT TRACKING ON REDIRECT"])
+    func anotherNodesClientIsRefusedWithThatNodesID(command: String) {
+        let id = ConnectionID(number: 7, on: NodeID(2)).rawValue
+        #expect(cluster.ask("\(command) \(id)", cluster.machines[0]).hasPrefix("-ERR client 7002 is a connection of node 2,"))
+        #expect(!cluster.ask("\(command) \(id)", cluster.machines[1]).contains("node 2"))
+    }
+
+    @Test func killByAgeSparesYoungerConnections() {
+        let old = cluster.connect(follower)
+        cluster.run(milliseconds: 2000)
+        let young = cluster.connect(follower)
+        #expect(cluster.ask("CLIENT KILL MAXAGE 2", follower) == ":1\r\n")
+        #expect(follower.closed.contains(old.rawValue) && !follower.closed.contains(young.rawValue))
+    }
+}
