@@ -177,7 +177,8 @@ let package = Package(
         tests(
             "ClusterTests",
             [
-                "Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring", "Harness", "kvd",
+                "Base", "RESP", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Posix", "Restoring", "Harness",
+                "kvd",
                 "kvctl",
             ]),
         // The project's source rules: imports, banned constructs and file sizes.

@@ -86,6 +86,10 @@ struct FrameFuzz: FuzzTarget {
             guard let probe = LogProbe(frame.payload) else { return nil }
             probe.encode(into: reencoded)
             return reencoded.view.equals(frame.payload) ? nil : "a log probe re-encodes to different bytes"
+        case .listeners:
+            let listeners: ListenerAddresses = ListenerAddresses(frame.payload)
+            let isSame: Bool = Array(listeners.text.utf8).withView { ListenerAddresses($0) == listeners }
+            return isSame ? nil : "listener addresses changed in a round trip"
         case .keyUsage:
             let execution: Execution = StateMachine(seed: 1).execution
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))

@@ -94,6 +94,12 @@ package enum Tool {
     static let peerPort = Option(
         "peer-port", default: ClusterFile.defaults.peerPort, placeholder: "port",
         help: "Peer (Raft) port of node 1; the other nodes use the following ports.", problem: portProblem)
+    static let clusterPort: Option<Int> = Option(
+        "cluster-port", placeholder: "port",
+        help: "Port of node 1 for Redis Cluster clients; the other nodes use the following ports.", problem: portProblem)
+    static let sentinelPort: Option<Int> = Option(
+        "sentinel-port", placeholder: "port",
+        help: "Port of node 1 for Sentinel clients; the other nodes use the following ports.", problem: portProblem)
     static let httpPort = Option<Int>(
         "http-port", placeholder: "port",
         help:
@@ -231,7 +237,10 @@ package enum Tool {
                             Ctrl-C stops all nodes, and a node that exits is reported but not restarted. If a minority of an \
                             existing cluster fails to start, kvctl reports it and the other nodes continue.
                             """,
-                        declares: [nodes, clientPort, peerPort, httpPort, detach, logLevel, wait, serverOptions], action: .up),
+                        declares: [
+                            nodes, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
+                            serverOptions,
+                        ], action: .up),
                     ToolCommand(
                         "status", on: .server, abstract: "Shows the status of every node.",
                         action: .status),

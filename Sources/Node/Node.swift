@@ -81,8 +81,8 @@ package final class Node {
         swap(&context.effects, &effects)
         defer { swap(&context.effects, &effects) }
         switch event {
-        case .clientOpened(let id, let address, let local):
-            components.connections.opened(id, address: address, localAddress: local)
+        case .clientOpened(let id, let address, let local, let listener):
+            components.connections.opened(id, address: address, localAddress: local, listener: listener)
         case .clientBytes(let id, let bytes): components.dispatcher.bytesArrived(id, bytes)
         case .clientInputEnded(let id): components.connections.inputEnded(id)
         case .clientAcknowledged(let id, let unacknowledged): components.connections.acknowledged(id, except: unacknowledged)

@@ -121,7 +121,7 @@ final class NodeComponents {
         let deliveries = DeliveryRouter(
             context, replica, clients, recorder, subscribers, blocked, tracker, denials, authenticator)
         let volatileChannels = VolatileChannels(context, transport, replica, clients, recorder, deliveries)
-        announcer = LeaderAnnouncer(context, transport, replica, clients, deliveries)
+        announcer = LeaderAnnouncer(context, transport, replica, clients, subscribers, deliveries)
         outage = OutageDisconnects(context, replica, clients, subscribers)
         writes = WriteSubmitter(context, replica, proposer, readIndex, space, clients, recorder, subscribers, blocked)
         transactions = Transactions(context, replica, proposer, readIndex, space, clients, recorder, pause, subscribers, writes)
@@ -144,8 +144,11 @@ final class NodeComponents {
             context, replica, proposer, clients, recorder, subscribers, blocked, tracker, authenticator, deliveries,
             readServer, runningTransaction)
         let busyScript = BusyScriptCommands(context, replica, scripts, clients, recorder, transactions, readServer)
+        let clusterPort = ClusterPort(
+            context: context, replica: replica, proposer: proposer, clients: clients, recorder: recorder, pause: pause,
+            subscribers: subscribers, authenticator: authenticator)
         admission = CommandAdmission(
-            context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript)
+            context, disk, replica, clients, recorder, users, denials, authenticator, transactions, busyScript, clusterPort)
         let httpFilter = HTTPRequestFilter(context, clients)
         dispatcher = Dispatcher(
             context, replica, scripts, clients, monitors, recorder, pause, subscribers, volatileChannels, describer,

@@ -30,7 +30,7 @@ final class NodeContext {
         id = options.id
         self.incarnation = incarnation
         startedAt = now.instant
-        traits = CommandTraits(options.commands)
+        traits = CommandTraits(options.commands, hasClusterPort: options.server.listeners.cluster != nil)
         self.now = now
         self.random = random
         statistics = NodeStatistics(options.commands)

@@ -28,7 +28,7 @@ package struct PeerLinkID: Hashable, Comparable, Sendable {
 /// A turn (one event-loop iteration) is any number of events followed by `turnEnded`. The driver then executes the effects.
 package enum NodeEvent {
     /// A client connected from `address` ("127.0.0.1:54321") to this node's `local` address.
-    case clientOpened(ConnectionID, address: String, local: String)
+    case clientOpened(ConnectionID, address: String, local: String, listener: ClientListener = .ordinary)
     /// Bytes from a client, in order.
     case clientBytes(ConnectionID, ByteView)
     /// The client has closed its sending side and may still read. The node answers its commands, then closes the connection.

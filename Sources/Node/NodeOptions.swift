@@ -124,6 +124,9 @@ package struct ServerInformation: Sendable {
     package var processID: Int32 = 0
     package var clientPort: UInt16 = 0
     package var clientAddress = ""
+    package var listeners: ListenerAddresses = ListenerAddresses()
+    /// The ordinary port refuses SENTINEL and CLUSTER.
+    package var isStandaloneOnly: Bool = false
     package var executable = ""
     /// Empty without a configuration file.
     package var configurationPath = ""

@@ -2,12 +2,12 @@ import Base
 import CLinux
 import Glibc
 
-/// Creates the server's TCP sockets.
+/// Creates the server's stream sockets.
 package enum StreamSocket {
     /// A non-blocking socket with the options of `prepare`. On failure the result is negative and errno is set.
     package static func make(family: Int32) -> Int32 {
         let descriptor = socket(family, coracle_sock_stream() | coracle_socket_flags(), 0)
-        if descriptor >= 0 { prepare(descriptor) }
+        if descriptor >= 0 && family != AF_UNIX { prepare(descriptor) }
         return descriptor
     }
 

@@ -32,7 +32,7 @@ package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
     package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
-/// An address of a socket, IPv4 or IPv6.
+/// An address of a socket: IPv4, IPv6 or Unix.
 package struct SocketAddress: Sendable {
     var storage: sockaddr_storage
     var length: socklen_t
@@ -43,7 +43,7 @@ package struct SocketAddress: Sendable {
         self.length = length
     }
 
-    /// AF_INET or AF_INET6.
+    /// AF_INET, AF_INET6 or AF_UNIX.
     package var family: Int32 { Int32(storage.ss_family) }
 
     /// The port; 0 for families that have none.
@@ -114,8 +114,9 @@ package struct SocketAddress: Sendable {
         return changed
     }
 
-    /// Address and port as text: `127.0.0.1:7001`, `[::1]:7001`.
+    /// Address and port as text: `127.0.0.1:7001`, `[::1]:7001`. A Unix socket is its path with port 0, as Redis shows it.
     package var text: String {
+        if family == AF_UNIX { return "\(unixPath):0" }
         var hostBytes = [CChar](repeating: 0, count: Int(NI_MAXHOST))
         var portBytes = [CChar](repeating: 0, count: 32)
         let code = withRaw { raw, length in

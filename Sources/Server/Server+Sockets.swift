@@ -15,7 +15,7 @@ extension Server {
 
     package func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
         let unreported = secure?.handshakeCount(on: purpose) ?? 0
-        if purpose == Purpose.clients {
+        if purpose.isForClients {
             return outOfDescriptors || clients.count + unreported >= clientsMax ? "-ERR max number of clients reached\r\n" : nil
         }
         if purpose == Purpose.web {
@@ -32,7 +32,7 @@ extension Server {
         if let last = lastRefusalReport, now.instant - last < Nanoseconds.milliseconds(10_000) { return }
         lastRefusalReport = now.instant
         let (who, limit) =
-            purpose == Purpose.clients
+            purpose.isForClients
             ? ("client", clientsMax) : purpose == Purpose.web ? ("HTTP", options.webMax) : ("peer", options.peersMax)
         let reason =
             outOfDescriptors
@@ -45,12 +45,14 @@ extension Server {
     package func accepted(
         _ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress
     ) {
-        if purpose == Purpose.clients {
+        if let listener = purpose.clientListener {
             lastClient += 1
             let connection = ConnectionID(number: lastClient, on: options.node)
             setOwner(of: socket, .client(connection, isClosing: false))
             clients[connection.rawValue] = socket
-            deliver(.clientOpened(connection, address: address.text, local: local.text))
+            // The client's end of a Unix socket has no name.
+            let remote: SocketAddress = listener == .unix ? local : address
+            deliver(.clientOpened(connection, address: remote.text, local: local.text, listener: listener))
         } else if purpose == Purpose.web {
             webAccepted(socket)
         } else {

@@ -111,8 +111,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Starts accepting clients.
     ///
     /// - Throws: `listen`, `system`.
-    package func listenForClients(on socket: BoundSocket) throws(PosixError) {
-        try backend.listen(on: socket, purpose: Purpose.clients)
+    package func listenForClients(on socket: BoundSocket, as listener: ClientListener = .ordinary) throws(PosixError) {
+        try backend.listen(on: socket, purpose: SocketPurpose(listener))
     }
 
     /// Starts accepting peers.
@@ -361,6 +361,36 @@ enum Purpose {
     static let disk = SocketPurpose(4)
     static let resolver = SocketPurpose(5)
     static let web = SocketPurpose(6)
-    /// Used only inside `SecureBackend`, which reports these connections as `clients`.
+    /// Like `clients`, but never with TLS.
     static let plainClients = SocketPurpose(7)
+    static let clusterClients = SocketPurpose(8)
+    static let sentinelClients = SocketPurpose(9)
+    static let unixClients = SocketPurpose(10)
+}
+
+extension SocketPurpose {
+    init(_ listener: ClientListener) {
+        switch listener {
+        case .ordinary: self = Purpose.clients
+        case .cluster: self = Purpose.clusterClients
+        case .sentinel: self = Purpose.sentinelClients
+        case .unix: self = Purpose.unixClients
+        }
+    }
+
+    /// Nil if the purpose is not to accept clients.
+    var clientListener: ClientListener? {
+        switch self {
+        case Purpose.clients, Purpose.plainClients: .ordinary
+        case Purpose.clusterClients: .cluster
+        case Purpose.sentinelClients: .sentinel
+        case Purpose.unixClients: .unix
+        default: nil
+        }
+    }
+
+    var isForClients: Bool { clientListener != nil }
+
+    /// The purpose under which its connections are counted. All client listeners share one limit.
+    var counted: SocketPurpose { isForClients ? Purpose.clients : self }
 }

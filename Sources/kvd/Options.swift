@@ -94,6 +94,7 @@ struct Options: Sendable {
     var usesDirectIO: Bool
     var security: SecurityOptions
     var plainAddress: HostAndPort?
+    var listeners: ListenerFlags
 }
 
 extension Options {
@@ -163,7 +164,8 @@ extension Options {
         "direct-io", default: .on, placeholder: "on|off",
         help: "Write the log with O_DIRECT, if the file system supports it.")
     private static let clientsMax = Option<Int>(
-        "max-clients", default: 10_000, placeholder: "n", help: "Maximum number of client connections.",
+        "max-clients", default: 10_000, placeholder: "n",
+        help: "Maximum number of client connections, on all listeners together.",
         problem: { $0 >= 1 && $0 <= 1_000_000 ? nil : "a number from 1 to 1000000" })
 
     private static let memoryLimit = Option<String>(
@@ -190,7 +192,7 @@ extension Options {
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
             directIO, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.protectedMode,
-        ] + SecurityFlags.all,
+        ] + ListenerFlags.all + SecurityFlags.all,
         action: { Options.checked($0) })
 
     /// An invalid combination of options.
@@ -233,7 +235,7 @@ extension Options {
             webAddress: values[ifGiven: http]?.value,
             logLevel: values[logLevel].level, network: values[network], diskMode: values[diskMode],
             usesDirectIO: values[directIO] == .on,
-            security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value)
+            security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
         addresses[id] = nil
         options.server.node = options.node.id
         options.server.peers = addresses

@@ -23,7 +23,8 @@ enum SecurityFlags {
     private static let authorities = file("tls-ca-file", "The CA certificates that verify nodes and clients (PEM).")
     private static let clientTLS = Option<SecurityOptions.Mode>(
         "client-tls", placeholder: "mode",
-        help: "TLS on --listen: off, optional, required (the default with a certificate) or mutual (clients need a certificate).")
+        help: "TLS on --listen, --cluster-listen and --sentinel-listen: off, optional, required (the default with a certificate) "
+            + "or mutual (clients need a certificate).")
     static let plainListen = Option<Address>(
         "plain-listen", placeholder: "host:port", help: "A second address for clients, without TLS.")
     private static let webTLS = Option<SecurityOptions.Mode>(

@@ -29,7 +29,11 @@ extension Startup {
     }
 
     private func checkAddresses() throws {
-        let addresses = [options.clientAddress, options.peerAddress, options.webAddress, options.plainAddress].compactMap { $0 }
+        let addresses: [HostAndPort] = [
+            options.clientAddress, options.peerAddress, options.webAddress, options.plainAddress, options.listeners.cluster,
+            options.listeners.sentinel,
+        ].compactMap { $0 }
+        if let path = options.listeners.unixPath { try UnixSocketFile.validate(path) }
         let members = options.node.members.map(\.address)
         for address in members
         where members.count(where: { $0 == address }) > 1

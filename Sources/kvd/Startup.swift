@@ -11,6 +11,7 @@ struct Startup {
     let logger: Logger
     private var socketCeiling: Int32 = .max
     private var applyMarker: ApplyMarker?
+    private var unixSocketFile: UnixSocketFile?
 
     /// Exit code when the node could not start.
     static let failed: Int32 = 1
@@ -26,6 +27,7 @@ struct Startup {
 
     /// Runs the node and returns the exit code.
     mutating func run() -> Int32 {
+        defer { unixSocketFile?.remove() }
         do {
             let server = try start()
             return code(of: server.runNode())
@@ -49,11 +51,16 @@ struct Startup {
         let peers = try bind(options.peerAddress)
         let web = try options.webAddress.map { address in try bind(address) } ?? []
         let plain = try options.plainAddress.map { address in try bind(address) } ?? []
+        let cluster: [BoundSocket] = try options.listeners.cluster.map { address in try bind(address) } ?? []
+        let sentinel: [BoundSocket] = try options.listeners.sentinel.map { address in try bind(address) } ?? []
         let directory = try DataDirectory(path: options.dataPath)
+        // After the directory is locked, so that a second start of this node can't replace the socket of the first.
+        let unix: BoundSocket? = try bindUnixSocket()
         let identity = try directory.identity(clusterID: options.node.clusterID, nodeID: options.node.id)
         let (given, first) = try noteMembers(directory)
         let probe = try DiskProbe.run(directory, wantsDirect: options.usesDirectIO)
         describe(clients[0])
+        describeListeners(cluster: cluster.first, sentinel: sentinel.first)
 
         applyMarker = openApplyMarker(in: directory)
         var effects = NodeEffects()
@@ -79,6 +86,9 @@ struct Startup {
         for socket in peers { try server.listenForPeers(on: socket) }
         for socket in clients { try server.listenForClients(on: socket) }
         for socket in plain { try backend.listenForPlainClients(on: socket) }
+        for socket in cluster { try server.listenForClients(on: socket, as: .cluster) }
+        for socket in sentinel { try server.listenForClients(on: socket, as: .sentinel) }
+        if let unix { try server.listenForClients(on: unix, as: .unix) }
         for socket in web { try server.listenForWeb(on: socket) }
         logger.log(
             .notice,
@@ -87,6 +97,9 @@ struct Startup {
                 + "\(directory.path); log writes: \(statistics.diskMode.rawValue), "
                 + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us per write at start-up"
         )
+        if !cluster.isEmpty { logger.log(.notice, "serving Redis Cluster clients on \(text(cluster))") }
+        if !sentinel.isEmpty { logger.log(.notice, "serving Sentinel clients on \(text(sentinel))") }
+        if let path = options.listeners.unixPath { logger.log(.notice, "serving clients on the Unix socket \(path)") }
         if probe.submissionBlocks && (options.diskMode == .auto || options.diskMode == .async) {
             logger.log(
                 options.diskMode == .async ? .warning : .notice,
@@ -121,6 +134,26 @@ struct Startup {
         let (sockets, passedOver) = try BoundSocket.all(of: name)
         for error in passedOver { logger.log(.notice, "\(name): \(error)") }
         return sockets
+    }
+
+    private mutating func bindUnixSocket() throws(PosixError) -> BoundSocket? {
+        guard let path = options.listeners.unixPath else { return nil }
+        let (file, socket) = try UnixSocketFile.bind(path, permissions: options.listeners.unixPermissions)
+        unixSocketFile = file
+        return socket
+    }
+
+    /// Fills in the addresses that the node announces: the configured hosts with the bound ports.
+    private mutating func describeListeners(cluster: BoundSocket?, sentinel: BoundSocket?) {
+        func address(_ name: HostAndPort?, _ socket: BoundSocket?) -> ClientAddress? {
+            guard var name, let socket else { return nil }
+            name.port = socket.address.port
+            return ClientAddress(text: name.description)
+        }
+        let flags: ListenerFlags = options.listeners
+        options.node.server.isStandaloneOnly = flags.isStandaloneOnly
+        options.node.server.listeners = ListenerAddresses(
+            cluster: address(flags.cluster, cluster), sentinel: address(flags.sentinel, sentinel))
     }
 
     private func text(_ sockets: [BoundSocket]) -> String { sockets.map(\.address.text).joined(separator: " and ") }

@@ -137,10 +137,10 @@ final class MiniCluster {
 
     // MARK: clients
 
-    func connect(_ machine: Machine, from host: String = "10.9.9.9") -> ConnectionID {
+    func connect(_ machine: Machine, from host: String = "10.9.9.9", to listener: ClientListener = .ordinary) -> ConnectionID {
         let id = ConnectionID(nextClient)
         nextClient += 1
-        let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000")
+        let opened = NodeEvent.clientOpened(id, address: "\(host):\(id.rawValue)", local: "127.0.0.1:7000", listener: listener)
         machine.node?.handle(opened, now: clocks(machine), into: &machine.effects)
         if !confirmsLogins { machine.node?.confirmUsers(for: id) }
         return id

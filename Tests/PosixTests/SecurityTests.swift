@@ -145,6 +145,22 @@ import Testing
         try harness.turn(until: "it is answered") { client.text == "ping" }
     }
 
+    @Test(arguments: [ClientListener.cluster, .sentinel])
+    func otherClientPortsShareTheTLSModeAndTheClientLimit(listener: ClientListener) throws {
+        var (options, security) = (ServerOptions(), layer.options)
+        (options.clientsMax, security.clientTLS) = (1, .required)
+        let harness = try Harness(options: options, security: security)
+        let socket = try BoundSocket(SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true))
+        try harness.server.listenForClients(on: socket, as: listener)
+        let client = try TestClient(port: socket.address.port)
+        try harness.turn(until: "its handshake begins") { harness.server.backend.handshakeCount(on: Purpose.clients) == 1 }
+        let excess = try TestClient(port: harness.clientPort)
+        try harness.turn(until: "the next client is refused") { excess.text.isEmpty && excess.hasEnded }
+        client.send("PING\r\n")
+        try harness.turn(until: "plaintext is refused") { client.text == "-ERR this port requires TLS\r\n" }
+        #expect(harness.handler.events.isEmpty && harness.server.backend.handshakeCount(on: Purpose.clients) == 0)
+    }
+
     #if !TLS
         @Test func aBuildWithoutTLSExplainsHowToEnableIt() {
             let error = #expect(throws: SecurityError.self) {

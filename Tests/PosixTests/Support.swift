@@ -51,7 +51,7 @@ final class EchoHandler: TurnHandler {
 
     func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects) {
         switch event {
-        case .clientOpened(let connection, _, _):
+        case .clientOpened(let connection, _, _, _):
             clientOutputs[connection.rawValue] = ByteBuffer()
             events.append("opened \(connection.rawValue)")
         case .clientBytes(let connection, let bytes):

@@ -18,6 +18,9 @@ package struct ClusterFile: Equatable, Sendable {
     package var nodes: [Node]
     /// The HTTP port of node 1; the other nodes use the following ports. Nil disables HTTP.
     package var httpPort: Int?
+    /// Like `httpPort`, for `kvd --cluster-listen` and `--sentinel-listen`.
+    package var clusterPort: Int?
+    package var sentinelPort: Int?
     /// `kvd --log-level`.
     package var logLevel: String
     /// Extra options for every `kvd`.
@@ -41,17 +44,22 @@ package struct ClusterFile: Equatable, Sendable {
         package var clientPort: Int?
         package var peerPort: Int?
         package var httpPort: Int?
+        package var clusterPort: Int?
+        package var sentinelPort: Int?
         package var logLevel: String?
         package var options: [String]?
 
         package init(
-            nodes: Int? = nil, clientPort: Int? = nil, peerPort: Int? = nil, httpPort: Int? = nil, logLevel: String? = nil,
+            nodes: Int? = nil, clientPort: Int? = nil, peerPort: Int? = nil, httpPort: Int? = nil, clusterPort: Int? = nil,
+            sentinelPort: Int? = nil, logLevel: String? = nil,
             options: [String]? = nil
         ) {
             self.nodes = nodes
             self.clientPort = clientPort
             self.peerPort = peerPort
             self.httpPort = httpPort
+            self.clusterPort = clusterPort
+            self.sentinelPort = sentinelPort
             self.logLevel = logLevel
             self.options = options
         }
@@ -70,6 +78,8 @@ package struct ClusterFile: Equatable, Sendable {
         check(count > 0, "a cluster has at least one node")
         try ClusterFile.requirePorts(count, clientPort, peerPort)
         httpPort = request.httpPort
+        clusterPort = request.clusterPort
+        sentinelPort = request.sentinelPort
         self.clusterID = clusterID.description
         logLevel = request.logLevel ?? ClusterFile.defaults.logLevel
         options = request.options ?? []
@@ -104,6 +114,8 @@ package struct ClusterFile: Equatable, Sendable {
     package mutating func move(to request: Request) throws(Failure) {
         guard let first = nodes.first else { return }
         httpPort = request.httpPort ?? httpPort
+        clusterPort = request.clusterPort ?? clusterPort
+        sentinelPort = request.sentinelPort ?? sentinelPort
         let clientPort = request.clientPort ?? Int(first.client.port)
         let peerPort = request.peerPort ?? Int(first.peer.port)
         if clientPort == first.client.port && peerPort == first.peer.port { return }
@@ -128,6 +140,8 @@ package struct ClusterFile: Equatable, Sendable {
             .init("options", .array(options.map { .string($0) })),
         ]
         if let httpPort { members.append(.init("httpPort", .integer(httpPort))) }
+        if let clusterPort { members.append(.init("clusterPort", .integer(clusterPort))) }
+        if let sentinelPort { members.append(.init("sentinelPort", .integer(sentinelPort))) }
         return .object(members)
     }
 
@@ -146,6 +160,8 @@ package struct ClusterFile: Equatable, Sendable {
         // Files from earlier releases lack this key.
         hasData = json["hasData"] == .bool(true)
         httpPort = json["httpPort"]?.integer
+        clusterPort = json["clusterPort"]?.integer
+        sentinelPort = json["sentinelPort"]?.integer
         options = []
         for option in try need(json["options"]?.array, "options") { options.append(try need(option.string, "options")) }
         nodes = []

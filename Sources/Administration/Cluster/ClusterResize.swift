@@ -22,6 +22,8 @@ enum ClusterResize {
                 "'\(directory.directory(of: node))' already exists and belongs to another cluster; move it away and try again")
         }
         cluster.nodes.append(node)
+        try cluster.requireDistinctListeners()
+        try cluster.requireFreeListeners(of: node)
         try directory.write(cluster)
         let process = try directory.start(node, in: cluster, server: server)
         let isShown = !values[Tool.json]

@@ -30,6 +30,7 @@ struct ClusterUp {
         let request = ClusterFile.Request(
             nodes: values[ifGiven: Tool.nodes], clientPort: values[ifGiven: Tool.clientPort],
             peerPort: values[ifGiven: Tool.peerPort], httpPort: values[ifGiven: Tool.httpPort],
+            clusterPort: values[ifGiven: Tool.clusterPort], sentinelPort: values[ifGiven: Tool.sentinelPort],
             logLevel: values[ifGiven: Tool.logLevel]?.rawValue, options: options.isEmpty ? nil : options)
         if var present = try directory.fileIfPresent() {
             if let nodes = request.nodes, nodes != present.nodes.count {
@@ -87,7 +88,9 @@ struct ClusterUp {
                     + "with no data. Put the directories back, or restore a snapshot into a new directory. To start from scratch, remove '\(directory.path)' first"
             )
         }
+        try cluster.requireDistinctListeners()
         try ClusterUp.requireFreePorts(of: starting) { _ in "choose other ports with --client-port and --peer-port" }
+        for node in starting { try cluster.requireFreeListeners(of: node) }
         try makeDirectory(directory.path)
         let lock = try directory.lock()
         if try directory.fileIfPresent() != stored { try directory.write(stored) }
@@ -147,6 +150,12 @@ struct ClusterUp {
         if status.nodes.count >= 3 {
             lines.append(("\(tool) cluster kill \(leader.id)", "crash the leader to see a failover"))
             lines.append(("\(tool) cluster status", "show the new leader"))
+        }
+        if let port = cluster.clusterPort {
+            lines.append(("redis-cli -c -p \(port + leader.id - 1)", "connect a Redis Cluster client"))
+        }
+        if let port = cluster.sentinelPort {
+            lines.append(("redis-cli -p \(port + leader.id - 1) sentinel masters", "ask a Sentinel"))
         }
         if let page = cluster.nodes.first.flatMap(cluster.http) {
             lines.append(("http://\(page)/", "open the live dashboard"))

@@ -131,6 +131,7 @@ enum ClusterCommands {
         try ClusterUp.requireFreePorts(of: [node]) {
             "stop the program that uses it, or move the cluster to other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
         }
+        try cluster.requireFreeListeners(of: node)
         let process = try directory.start(node, in: cluster, server: try ClusterDirectory.serverPath())
         let deadline = monotonicNow() + .milliseconds(UInt64(values[Tool.wait]) * 1000)
         while true {

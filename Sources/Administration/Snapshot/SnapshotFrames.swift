@@ -63,7 +63,7 @@ enum SnapshotFrames {
                 }
                 return "term \(term): commands \(batch.first) to \(batch.first + UInt64(batch.count) - 1) of node "
                     + "\(batch.owner), run \(batch.incarnation)"
-            case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .keyUsage, .logProbe,
+            case .hello, .refusal, .snapshot, .presence, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
                 .stateFileRequest,
                 .stateFilePiece, .pulse, .challenge, .proof:
                 return "\(frame.type), \(view.count) bytes"

@@ -52,9 +52,7 @@ extension StateMachine {
     /// Whether a user's permissions allow all of a client's subscriptions.
     package func allows(_ user: User, subscriptionsOf client: ClientReference) -> Bool {
         TopicKind.allCases.allSatisfy { kind in
-            execution.pubSub.subscriptions.names(of: client, kind).allSatisfy { name in
-                name.withView { name in user.rules.selectors.contains { $0.allows(channel: name, isPattern: kind == .pattern) } }
-            }
+            execution.pubSub.subscriptions.names(of: client, kind).allSatisfy { user.maySubscribe(to: $0, kind) }
         }
     }
 

@@ -117,6 +117,11 @@ package final class User: Sendable {
     /// Whether it may run a command that has no keys and channels.
     package func mayRun(_ command: Command) -> Bool { rules.selectors.contains { $0.allows(command) } }
 
+    /// Whether the user may subscribe to a channel or pattern.
+    package func maySubscribe(to name: [UInt8], _ kind: TopicKind) -> Bool {
+        name.withView { name in rules.selectors.contains { $0.allows(channel: name, isPattern: kind == .pattern) } }
+    }
+
     /// Why it may not run a command with these arguments, which must fit the arity; nil if it may.
     package func denial(of command: Command, _ words: Arguments, _ table: CommandTable) -> Denial? {
         if !isRestricted { return nil }

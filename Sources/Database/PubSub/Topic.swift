@@ -56,7 +56,7 @@ package final class Topic {
     func forEachNode(_ body: (NodeID) -> Void) { for (node, _) in counts { body(node) } }
 
     /// The number of subscribers on a node, across its incarnations.
-    func count(of owner: NodeID) -> Int { counts.first { $0.node == owner }?.count ?? 0 }
+    package func count(of owner: NodeID) -> Int { counts.first { $0.node == owner }?.count ?? 0 }
 
     /// Calls `body` with the connection of each subscriber on one incarnation of a node, in ascending order.
     func forEachConnection(of owner: NodeID, _ incarnation: Incarnation, _ body: (UInt64) -> Void) {

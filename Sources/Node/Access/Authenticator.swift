@@ -123,7 +123,7 @@ final class Authenticator: NodeComponent {
 
     private func accept(_ connection: ClientConnection, as user: User) {
         connection.login.isAccepted = true
-        connection.login.isGuarded = user.isRestricted
+        connection.login.isGuarded = user.isRestricted || connection.listener == .sentinel
         connection.login.user = user.id
         connection.login.claim = nil
         connection.parser.isAuthenticated = true
@@ -151,7 +151,7 @@ final class Authenticator: NodeComponent {
         var closing: [ClientConnection] = []
         for connection in clients.all where connection.login.isAccepted && !connection.isClosing {
             if let user = current[id: connection.login.user], !user.isRestricted || mayStay(connection, as: user) {
-                connection.login.isGuarded = user.isRestricted
+                connection.login.isGuarded = user.isRestricted || connection.listener == .sentinel
             } else {
                 closing.append(connection)
             }
@@ -162,6 +162,7 @@ final class Authenticator: NodeComponent {
 
     private func mayStay(_ connection: ClientConnection, as user: User) -> Bool {
         if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
+        if connection.listener == .sentinel { return connection.sentinelSubscriptions.areAllowed(for: user) }
         return !subscribers.isSubscribed(connection)
             || replica.machine.allows(user, subscriptionsOf: context.reference(to: connection))
     }

@@ -3,7 +3,8 @@ import Consensus
 import Database
 import RESP
 
-/// Checks a command before it is dispatched: is its client authenticated, and may it run the command? (docs/internals/access.md)
+/// Checks a command before it is dispatched: is its client authenticated, may it run the command, and does its
+/// listener serve it? (docs/internals/access.md)
 final class CommandAdmission {
     /// How long a status command waits for confirmed users before the known ones decide, and how long if those would refuse it.
     private static let confirmationWait: Nanoseconds = .milliseconds(100)
@@ -25,11 +26,13 @@ final class CommandAdmission {
     private let authenticator: Authenticator
     private let transactions: Transactions
     private let busyScript: BusyScriptCommands
+    private let clusterPort: ClusterPort
+    private let sentinelPort: SentinelPort
 
     init(
         _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
         _ users: UserDirectory, _ denials: DenialRecorder, _ authenticator: Authenticator, _ transactions: Transactions,
-        _ busyScript: BusyScriptCommands
+        _ busyScript: BusyScriptCommands, _ clusterPort: ClusterPort
     ) {
         self.context = context
         self.disk = disk
@@ -41,10 +44,25 @@ final class CommandAdmission {
         self.authenticator = authenticator
         self.transactions = transactions
         self.busyScript = busyScript
+        self.clusterPort = clusterPort
+        sentinelPort = SentinelPort(context: context, clients: clients, recorder: recorder)
     }
 
     /// Nil if the command may proceed. It begins `rest` bytes before the end of the input.
     func admit(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch? {
+        if let outcome = authorize(command, arguments, from: connection, rest: rest) { return outcome }
+        switch connection.listener {
+        case .ordinary, .unix: return nil
+        case .sentinel: return sentinelPort.take(command, arguments, from: connection)
+        case .cluster:
+            if let error = clusterPort.refusal(of: command, arguments) { return refuse(command, arguments, connection, error) }
+            return clusterPort.take(command, arguments, from: connection)
+        }
+    }
+
+    @inline(__always)
+    private func authorize(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch?
+    {
         authenticator.noteCommand(of: connection, rest: rest)
         let local: LocalCommand? = context.traits.local(command)
         if local == .quit || local == .reset { return nil }
@@ -181,6 +199,7 @@ final class CommandAdmission {
     private func deny(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ denial: Denial) -> Dispatch {
         if !connection.isIdle { return .mustWait }
         connection.lastCommandName = command.fullName
+        connection.mode.note(context.traits.local(command), arguments)
         denials.note(denial, connection.transaction == nil ? .toplevel : .multi, connection)
         return refuse(command, arguments, connection, "NOPERM \(denial.message)")
     }

@@ -29,7 +29,8 @@ struct Credentials {
 struct Login {
     /// The connection is authenticated against the cluster's users. Only then can its commands access data.
     var isAccepted = false
-    /// Its commands need an access check, because it is not authenticated or its user is restricted.
+    /// Its commands need an access check, because it is not authenticated, its user is restricted, or it is on
+    /// the Sentinel port.
     var isGuarded = true
     /// `User.id`, once it is authenticated.
     var user: UInt64 = 0

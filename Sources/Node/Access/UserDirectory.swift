@@ -34,7 +34,8 @@ final class UserDirectory: NodeComponent {
     }
 
     func isShutOutByProtectedMode(_ connection: ClientConnection, _ users: Users) -> Bool {
-        isProtected && users.standard.isOpen && !ClientAddress.isLoopback(ClientAddress.host(of: connection.address))
+        isProtected && users.standard.isOpen && connection.listener != .unix
+            && !ClientAddress.isLoopback(ClientAddress.host(of: connection.address))
     }
 
     /// The user that a connection which is not accepted yet would be; nil for none.
@@ -46,8 +47,9 @@ final class UserDirectory: NodeComponent {
 
     /// For the operator, if any host on the network is let in; otherwise empty.
     var warning: String {
-        let host: String = context.options.server.clientAddress
-        if host.isEmpty || ClientAddress.isLoopback(host) || isProtected || !known.standard.isOpen { return "" }
+        let server: ServerInformation = context.options.server
+        let hosts: [String] = [server.clientAddress, server.listeners.cluster?.host ?? "", server.listeners.sentinel?.host ?? ""]
+        if hosts.allSatisfy({ $0.isEmpty || ClientAddress.isLoopback($0) }) || isProtected || !known.standard.isOpen { return "" }
         return "any client that reaches this node can connect without a password: set one with CONFIG SET requirepass"
     }
 

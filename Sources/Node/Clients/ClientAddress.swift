@@ -1,5 +1,5 @@
 /// The host and port on which a node accepts clients. A node sends it to its peers after its hello.
-package struct ClientAddress: Equatable {
+package struct ClientAddress: Equatable, Sendable {
     var host: String
     var port: UInt16
 

@@ -22,13 +22,6 @@ final class ClientConnection {
         case replicas
     }
 
-    /// The server mode reported to the client. It is fixed for the whole connection, because some libraries ask every server
-    /// whether it is a Sentinel or part of a Cluster, and then treat it only as that
-    /// (docs/decisions/0053-one-mode-a-connection.md).
-    enum Mode: String {
-        case standalone, sentinel
-    }
-
     private static let largeReplyBytes: Int = 16 << 10
 
     let id: ConnectionID
@@ -45,8 +38,11 @@ final class ClientConnection {
     /// The selected database, 0 ... 15.
     var database = 0
     var name: [UInt8] = []
-    /// The mode reported to this client; nil until it asks.
-    var mode: Mode?
+    var listener: ClientListener = .ordinary
+    var mode: ConnectionMode = ConnectionMode()
+    var sentinelSubscriptions: SentinelSubscriptions = SentinelSubscriptions()
+    /// The proposal after which its PUBSUB is answered (`ClusterPort`).
+    var awaitedProposal: UInt64?
     var libraryName: [UInt8] = []
     var libraryVersion: [UInt8] = []
     /// Commands that are proposed and not yet applied. Their replies are written when they are applied.

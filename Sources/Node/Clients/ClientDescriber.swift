@@ -32,10 +32,10 @@ final class ClientDescriber {
         let user = String(decoding: userName(of: connection), as: UTF8.self)
         let listening = subscribers.counts(of: connection)
         let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
-        let marks =
+        let marks: String =
             (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
             + (connection.isBlocked ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
-            + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
+            + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
         let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"

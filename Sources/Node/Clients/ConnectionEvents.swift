@@ -38,11 +38,13 @@ final class ConnectionEvents: NodeComponent {
         self.reads = reads
     }
 
-    func opened(_ id: ConnectionID, address: String, localAddress: String) {
+    func opened(_ id: ConnectionID, address: String, localAddress: String, listener: ClientListener) {
         context.statistics.connectionsReceived += 1
         let connection = ClientConnection(
             id: id, address: address, localAddress: localAddress, openedAt: context.now.instant,
             parser: RequestParser(limits: context.configuration.requestLimits))
+        connection.listener = listener
+        connection.mode = ConnectionMode(of: listener, context.options.server)
         clients.add(connection)
         authenticator.logOut(connection)
         if clients.count > context.configuration.clientsMax {

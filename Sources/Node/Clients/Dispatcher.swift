@@ -144,7 +144,7 @@ final class Dispatcher {
         if !connection.prepareForNextCommand() { return .mustWait }
         let resolution: CommandResolution = replica.table.resolve(arguments)
         guard case .command(let command) = resolution else { return dispatchMalformed(resolution, connection, rest: rest) }
-        if connection.login.isGuarded || context.traits.mayHoldSecrets(command.index),
+        if connection.login.isGuarded || context.traits.needsAdmission(command.index),
             let outcome = admit(resolution, connection, rest: rest)
         {
             return outcome

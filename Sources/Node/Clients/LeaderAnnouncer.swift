@@ -2,23 +2,25 @@ import Base
 import Consensus
 import Database
 
-/// Publishes Sentinel's `+switch-master` to this node's subscribers when the leader changes.
+/// Publishes Sentinel's `+switch-master` when the leader changes, to this node's subscribers that may be Sentinel clients.
 final class LeaderAnnouncer: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
     private let clients: ClientTable
+    private let subscribers: Subscribers
     private let deliveries: DeliveryRouter
     private var announced: NodeID?
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ clients: ClientTable,
-        _ deliveries: DeliveryRouter
+        _ subscribers: Subscribers, _ deliveries: DeliveryRouter
     ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.clients = clients
+        self.subscribers = subscribers
         self.deliveries = deliveries
     }
 
@@ -28,20 +30,26 @@ final class LeaderAnnouncer: NodeComponent {
         else { return }
         let before: NodeID? = announced
         announced = leader
-        guard let before, replica.machine.topicCounts != SubscriptionCounts() else { return }
+        guard let before else { return }
         for connection in clients.ordered where connection.maySubscribe && !connection.isClosing {
-            guard let new = address(of: leader, for: connection) else { continue }
+            guard connection.mode.fixed == nil || connection.listener == .sentinel, let new = address(of: leader, for: connection)
+            else { continue }
             let old: String = address(of: before, for: connection).map { "\($0.host) \($0.port)" } ?? "unknown 0"
-            for name in replica.machine.sentinelNames {
-                let message: String = "\(name) \(old) \(new.host) \(new.port)"
-                Array(message.utf8).withView { replica.machine.tell(context.reference(to: connection), "+switch-master", $0) }
-            }
+            for name in replica.machine.sentinelNames { send("\(name) \(old) \(new.host) \(new.port)", to: connection) }
         }
-        deliveries.deliver()
+        if !replica.machine.topicCounts.isEmpty { deliveries.deliver() }
+    }
+
+    private func send(_ message: String, to connection: ClientConnection) {
+        let channel: StaticString = "+switch-master"
+        if connection.listener == .sentinel {
+            let subscriptions: SentinelSubscriptions = connection.sentinelSubscriptions
+            return subscriptions.forEachMessage(on: channel, message) { subscribers.push($0, to: connection.id.rawValue) }
+        }
+        Array(message.utf8).withView { replica.machine.tell(context.reference(to: connection), channel, $0) }
     }
 
     private func address(of node: NodeID, for connection: ClientConnection) -> ClientAddress? {
-        node == context.id
-            ? ClientAddress(text: connection.localAddress) : transport[node]?.clientAddress(seenFrom: connection.localAddress)
+        AddressBook(context: context, transport: transport).address(of: node, on: .ordinary, for: connection)
     }
 }

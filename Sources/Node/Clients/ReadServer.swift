@@ -354,7 +354,7 @@ final class ReadServer: NodeComponent {
                 putBack(connection, database: database, since: batch.since, wall: batch.wall)
             }
         case .read, .readWhenKept:
-            local.serveScripts(of: machine, localAddress: connection.localAddress)
+            local.serveScripts(of: machine, for: connection)
             return true
         case .log where replica.isRefusingCommands: refuseNext(connection, replica.refusal)
         case .log where space.refused == .all || space.refused == .growing && machine.scriptMayGrow(command, arguments):

@@ -41,6 +41,7 @@ final class Subscribers: NodeComponent {
 
     func counts(of connection: ClientConnection) -> SubscriptionCounts {
         if !connection.maySubscribe || isMuted(connection) { return SubscriptionCounts() }
+        if connection.listener == .sentinel { return connection.sentinelSubscriptions.counts }
         return replica.machine.listening(of: context.reference(to: connection))
     }
 
@@ -58,6 +59,7 @@ final class Subscribers: NodeComponent {
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
         if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.keepsMessages { return }
+        if connection.listener == .sentinel { return }
         connection.registeredName = connection.name
         if connection.receipts == nil { connection.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)
@@ -69,6 +71,7 @@ final class Subscribers: NodeComponent {
 
     /// RESET: the state machine forgets the connection. Messages that are applied before it does are not delivered.
     func reset(_ connection: ClientConnection) {
+        connection.sentinelSubscriptions = SentinelSubscriptions()
         if !connection.hasReplicatedState { return }
         proposer.propose(.clientGone, connection.id.rawValue)
         connection.hasReplicatedState = false

@@ -10,17 +10,21 @@ final class CommandTraits {
     private let table: CommandTable
     private let locals: [LocalCommand?]
     private let secretHolders: [Bool]
+    private let admitted: [Bool]
 
-    init(_ table: CommandTable) {
+    init(_ table: CommandTable, hasClusterPort: Bool = false) {
         self.table = table
         locals = LocalCommand.map(table)
         var holders = [Bool](repeating: false, count: table.indexCount)
+        var admitted: [Bool] = holders
         for command in table.commands.flatMap({ [$0] + $0.subcommands }) {
             holders[command.index] =
                 command.flags.contains(.noAuth) || [.aclSave, .configSet].contains(locals[command.index])
                 || [CommandAccess.migrate, .once, .setParameter, .setUser, .dryRun].contains(command.access)
+            admitted[command.index] = holders[command.index] || hasClusterPort && ClusterPort.handles(command)
         }
         secretHolders = holders
+        self.admitted = admitted
     }
 
     /// Nil for a command that the state machine executes.
@@ -28,6 +32,9 @@ final class CommandTraits {
 
     /// Whether a command may have a password among its arguments, ends a login, or writes the users to a file.
     @inline(__always) func mayHoldSecrets(_ index: Int) -> Bool { secretHolders[index] }
+
+    /// Whether `CommandAdmission` must see a command even if its user is unrestricted.
+    @inline(__always) func needsAdmission(_ index: Int) -> Bool { admitted[index] }
 
     /// The indices of the arguments that are user names and passwords. MONITOR and SLOWLOG don't show them.
     func secretArguments(_ index: Int, _ arguments: Arguments) -> [Int] {

@@ -22,7 +22,7 @@ struct ConfigurationCommands: LocalCommandFamily {
     }
 
     private func configGet() {
-        connection.mode = connection.mode ?? .standalone
+        connection.mode.note(.configGet, arguments)
         var found: [(String, String)] = []
         for parameter in currentParameters {
             for name in [parameter.name, parameter.alias].compactMap({ $0 }) {
@@ -44,6 +44,8 @@ struct ConfigurationCommands: LocalCommandFamily {
             switch parameter.name {
             case "requirepass": current.value = node.users.known.standard.needsPassword ? CommandTraits.redacted : ""
             case "protected-mode": current.value = node.users.isProtected ? "yes" : "no"
+            case "cluster-enabled" where connection.listener == .cluster: current.value = "yes"
+            case "databases" where connection.listener == .cluster: current.value = "1"
             case "aclfile": current.value = context.options.access.filePath ?? ""
             default: if parameter.isReplicated, let value = machine.parameter(parameter.name) { current.value = value }
             }

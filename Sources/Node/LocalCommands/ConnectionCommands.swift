@@ -79,7 +79,7 @@ struct ConnectionCommands: LocalCommandFamily {
         if let name { connection.name = name.array }
         subscribers.registerName(of: connection)
         let writer = connection.writer
-        writer.map(7)
+        writer.map(connection.listener == .sentinel ? 6 : 7)
         writer.bulk("server")
         writer.bulk("redis")
         writer.bulk("version")
@@ -89,9 +89,11 @@ struct ConnectionCommands: LocalCommandFamily {
         writer.bulk("id")
         writer.integer(Int64(connection.id.rawValue))
         writer.bulk("mode")
-        writer.bulk("standalone")
-        writer.bulk("role")
-        writer.bulk("master")
+        writer.bulk(text: (connection.mode.fixed ?? .standalone).rawValue)
+        if connection.listener != .sentinel {
+            writer.bulk("role")
+            writer.bulk(text: node.master(for: connection) == nil ? "master" : "replica")
+        }
         writer.bulk("modules")
         writer.array(0)
     }
@@ -105,7 +107,7 @@ struct ConnectionCommands: LocalCommandFamily {
         connection.version = .two
         connection.database = 0
         connection.name = []
-        connection.mode = nil
+        connection.mode.reset()
         connection.repliesAreOff = false
         connection.skipsNextReply = false
         connection.skipsReply = false

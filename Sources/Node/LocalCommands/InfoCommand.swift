@@ -5,6 +5,9 @@ import RESP
 /// INFO. Every field is a real value of this node. Redis fields that do not apply here are omitted, unless clients parse them and
 /// a constant is their true value. `FigureSection` defines the fields.
 struct InfoCommand: LocalCommandFamily {
+    /// The sections that a Sentinel has.
+    private static let sentinelSections: [String] = ["server", "clients", "stats", "cpu", "sentinel"]
+
     let call: LocalCall
     let recorder: CommandRecorder
 
@@ -20,7 +23,13 @@ struct InfoCommand: LocalCommandFamily {
             }
         }
         if arguments.count == 1 { wanted = usual }
-        connection.mode = connection.mode ?? (wanted == ["sentinel"] ? .sentinel : .standalone)
+        connection.mode.note(.info, arguments)
+        if connection.listener == .sentinel {
+            if usual.allSatisfy(wanted.contains) { wanted.append("sentinel") }
+            wanted.removeAll { !Self.sentinelSections.contains($0) }
+        } else if connection.mode.fixed != nil {
+            wanted.removeAll { $0 == "sentinel" }
+        }
         recorder.flush()
         recorder.sampleActivity()
         let source = FigureSource(node, for: connection)
@@ -28,7 +37,10 @@ struct InfoCommand: LocalCommandFamily {
         for section in FigureSection.all where wanted.contains(section.name) {
             if !text.isEmpty { text += "\r\n" }
             text += "# \(section.title)\r\n"
-            for figure in section.figures { figure.forEachField(source) { text += "\($0):\($1)\r\n" } }
+            let isOfReplica: Bool = section.name == FigureSection.replication.name && source.master != nil
+            for figure in section.figures + (isOfReplica ? FigureSection.replicaFigures : []) {
+                figure.forEachField(source) { text += "\($0):\($1)\r\n" }
+            }
         }
         text.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
     }

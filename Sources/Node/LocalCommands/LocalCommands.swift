@@ -29,6 +29,7 @@ final class LocalCommands: ScriptNode {
     private let shutdown: Shutdown
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
+    private var scriptListener: ClientListener = .ordinary
     private let passwords: PasswordGenerator = PasswordGenerator()
     private let scratch: Arguments = Arguments()
 
@@ -139,9 +140,10 @@ final class LocalCommands: ScriptNode {
     // MARK: read-only scripts
 
     /// Lets the next read-only script call the local commands that only report.
-    func serveScripts(of machine: StateMachine, localAddress: String) {
+    func serveScripts(of machine: StateMachine, for connection: ClientConnection) {
         machine.letScriptsAsk(self)
-        scriptAddress = localAddress
+        scriptAddress = connection.localAddress
+        scriptListener = connection.listener
     }
 
     func answerScript(_ command: Command, _ words: Arguments, _ version: RESPVersion, into reply: ByteBuffer) -> Bool {
@@ -154,6 +156,8 @@ final class LocalCommands: ScriptNode {
         let caller = ClientConnection(
             id: ConnectionID(0), address: "", localAddress: scriptAddress, openedAt: view.now.instant, parser: RequestParser())
         caller.version = version
+        caller.listener = scriptListener
+        caller.mode = ConnectionMode(of: scriptListener, view.options.server)
         // This temporary connection must not appear in `NodeEffects.clientOutput`.
         caller.isListedForOutput = true
         scratch.take(words.views, from: 0, count: words.count)

@@ -29,14 +29,14 @@ struct MemberCommands: LocalCommandFamily {
         writer.array(members.count)
         for member in members {
             let peer: Peer? = node.transport[member]
-            let client: ClientAddress? = peer?.clientAddress(seenFrom: connection.localAddress)
+            let client: ClientAddress? = node.addresses.address(of: member, on: .ordinary, for: connection)
             let progress = raft.peers.first { $0.peer == member }
             let matched = member == node.id ? raft.durableIndex : progress?.matchIndex
             writer.map(9)
             write("id", Int64(member.rawValue), writer)
             write("state", Self.state(of: member, certain, newest, isReturning: progress?.isReturning ?? false), writer)
             write("address", node.membership.address(of: member), writer)
-            write("client", member == node.id ? connection.localAddress : client?.text ?? "", writer)
+            write("client", client?.text ?? "", writer)
             let release = member == node.id ? context.options.release : peer?.release
             write("release", release?.name ?? "", writer)
             write("knows", Int64(release?.newest.rawValue ?? 0), writer)

@@ -6,9 +6,12 @@ import RESP
 /// The CLUSTER queries that Redis Cluster clients need. One shard has all slots, and every node serves it
 /// (`NodeView.servingNodes`). Subcommands that reshard or change the nodes are not supported.
 struct RedisClusterCommands: LocalCommandFamily {
+    private static let disabled: String = "ERR This instance has cluster support disabled"
+
     let call: LocalCall
 
     func run(_ local: LocalCommand) {
+        if connection.mode.fixed == .standalone { return replyError(Self.disabled) }
         switch local {
         case .clusterHelp: return CommandHelp.reply("CLUSTER", Self.redisClusterHelp, connection.writer)
         case .clusterKeySlot: return connection.writer.integer(KeySlot.of(arguments[2]))
@@ -40,10 +43,10 @@ struct RedisClusterCommands: LocalCommandFamily {
     /// Redis Cluster lacks, or it was already told that this server is standalone. The second case does not apply to slot maps,
     /// because Cluster clients ask for them on any of their connections.
     private func objectionToCluster(_ local: LocalCommand) -> String? {
-        let disabled = "ERR This instance has cluster support disabled"
-        if connection.database != 0 { return disabled + " for a connection that selected a database other than 0" }
-        if connection.mode == .standalone && (local == .clusterNodes || local == .clusterInfo) {
-            return disabled + " for a connection that has asked INFO or CONFIG before: open a new one"
+        if connection.database != 0 { return Self.disabled + " for a connection that selected a database other than 0" }
+        if connection.mode.isProbing && (local == .clusterNodes || local == .clusterInfo) {
+            return Self.disabled
+                + " for a connection that has asked INFO or CONFIG before: open a new one, or use the cluster port (kvd --cluster-listen)"
         }
         return nil
     }

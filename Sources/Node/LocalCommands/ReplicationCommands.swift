@@ -8,7 +8,7 @@ import RESP
 /// Every node accepts every command, so every node reports `master` in ROLE, INFO and HELLO, and has `replica-read-only no`.
 /// Client libraries would refuse to write to a server that calls itself a replica. The other nodes are listed as its replicas, at
 /// addresses that the client can reach; reads sent to them are still linearizable. The Raft leader is reported separately
-/// (`raft_role` and `raft_leader` in the INFO section `coracle`, and KV.STATUS).
+/// (`raft_role` and `raft_leader` in the INFO section `coracle`, and KV.STATUS). On the cluster port, the roles are those of CLUSTER NODES.
 struct ReplicationCommands: LocalCommandFamily {
     let call: LocalCall
     let waits: ReplicaWaits
@@ -26,6 +26,21 @@ struct ReplicationCommands: LocalCommandFamily {
 
     private func role() {
         let writer = connection.writer
+        if connection.listener == .sentinel {
+            writer.array(2)
+            writer.bulk("sentinel")
+            writer.array(machine.sentinelNames.count)
+            for name in machine.sentinelNames { writer.bulk(text: name) }
+            return
+        }
+        if let master = node.master(for: connection) {
+            writer.array(5)
+            writer.bulk("slave")
+            writer.bulk(text: master.host)
+            writer.integer(Int64(master.port))
+            writer.bulk("connected")
+            return writer.integer(Int64(raft.commitIndex.rawValue))
+        }
         let others = node.otherNodes(for: connection)
         writer.array(3)
         writer.bulk("master")

@@ -9,13 +9,15 @@ struct SentinelCommands: LocalCommandFamily {
     let call: LocalCall
 
     func run(_ local: LocalCommand) {
+        if connection.mode.fixed != nil && connection.listener != .sentinel {
+            return replyError("ERR unknown command 'SENTINEL' on this listener; use the Sentinel port (kvd --sentinel-listen)")
+        }
         if local == .sentinelHelp { return CommandHelp.reply("SENTINEL", Self.sentinelHelp, connection.writer) }
-        if connection.mode == .standalone {
+        if !connection.mode.admitSentinelQuery() {
             return replyError(
-                "ERR unknown command 'SENTINEL' for a connection that has asked INFO or CONFIG before: it was told that this is no Sentinel. Open a new one"
+                "ERR unknown command 'SENTINEL' for a connection that has asked INFO or CONFIG before: it was told that this is no Sentinel. Open a new one, or use the Sentinel port (kvd --sentinel-listen)"
             )
         }
-        connection.mode = .sentinel
         if local == .sentinelMyID { return connection.writer.bulk(text: self.node.name(of: self.node.id)) }
         if local == .sentinelMasters {
             let names = machine.sentinelNames
@@ -69,7 +71,7 @@ struct SentinelCommands: LocalCommandFamily {
                 ("runid", self.node.name(of: main.id)),
                 ("flags", node.replica.isRefusingCommands ? "master,s_down,o_down" : "master"), ("role-reported", "master"),
                 ("config-epoch", "\(raft.term)"), ("num-slaves", "\(max(0, nodes.count - 1))"),
-                ("num-other-sentinels", "\(max(0, nodes.count - 1))"), ("quorum", "\(voters / 2 + 1)"),
+                ("num-other-sentinels", "\(node.otherSentinels(for: connection).count)"), ("quorum", "\(voters / 2 + 1)"),
                 ("down-after-milliseconds", "\(context.options.raft.electionTimeoutMax.rawValue / 1_000_000)"),
             ], connection.writer)
     }
@@ -90,7 +92,7 @@ struct SentinelCommands: LocalCommandFamily {
     }
 
     private func describeSentinels() {
-        let others = node.otherNodes(for: connection)
+        let others = node.otherSentinels(for: connection)
         connection.writer.array(others.count)
         for node in others {
             write(

@@ -97,11 +97,28 @@ final class NodeView {
 
     // MARK: nodes that take clients
 
-    /// The connected peers that a client can reach, as far as this node knows.
+    var addresses: AddressBook { AddressBook(context: context, transport: transport) }
+
+    /// The connected peers to which a client can send data commands, as far as this node knows.
     func otherNodes(for connection: ClientConnection) -> [ServingNode] {
+        peers(on: connection.listener.dataListener, for: connection)
+    }
+
+    /// The connected peers that a client can use as Sentinels.
+    func otherSentinels(for connection: ClientConnection) -> [ServingNode] {
+        peers(on: connection.listener == .sentinel ? .sentinel : .ordinary, for: connection)
+    }
+
+    /// The master of which this node claims to be a replica; nil if it reports itself as a master.
+    func master(for connection: ClientConnection) -> ClientAddress? {
+        guard connection.listener == .cluster, let first = servingNodes(for: connection).first, first.id != id else { return nil }
+        return first.address
+    }
+
+    private func peers(on listener: ClientListener, for connection: ClientConnection) -> [ServingNode] {
         let raft: Raft = replica.raft
         return transport.connectedPeers.compactMap { peer in
-            guard let address = peer.clientAddress(seenFrom: connection.localAddress) else { return nil }
+            guard let address = addresses.address(of: peer.id, on: listener, for: connection) else { return nil }
             let matched: LogIndex? = raft.role == .leader ? raft.peers.first { $0.peer == peer.id }?.matchIndex : nil
             return ServingNode(id: peer.id, address: address, offset: peer.id == raft.leader ? raft.commitIndex : matched)
         }
@@ -113,7 +130,7 @@ final class NodeView {
     /// client can't reach it, the answering node names itself. So a client is never sent to a dead node and need not wait for an election.
     func servingNodes(for connection: ClientConnection) -> [ServingNode] {
         var nodes: [ServingNode] = otherNodes(for: connection)
-        if let own = ClientAddress(text: connection.localAddress) {
+        if let own = addresses.address(of: id, on: connection.listener.dataListener, for: connection) {
             nodes.append(ServingNode(id: id, address: own, offset: replica.raft.commitIndex))
         }
         nodes = nodes.ordered { $0.id < $1.id }

@@ -107,9 +107,11 @@ final class Handshake {
         if !link.isDialled { sendHello(on: link, to: peer.id) }
         peer.incarnation = hello.incarnation
         peer.release = hello.release
+        peer.listeners = ListenerAddresses()
         let proof: String = link.proven.map { ", authenticated by \($0.by.rawValue)" } ?? ""
         context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
         sendClientAddress(on: link)
+        if hello.release.newest >= .fifth { sendListenerAddresses(on: link) }
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
         // Before any vote, so that an elected leader knows the clocks of a majority.
         keepalives.send(on: link)
@@ -163,6 +165,13 @@ final class Handshake {
         let address = ClientAddress(host: server.clientAddress, port: server.clientPort)
         transport.send(.clientAddress, on: link) { $0.append(text: address.text) }
     }
+
+    private func sendListenerAddresses(on link: PeerLink) {
+        let listeners: ListenerAddresses = context.options.server.listeners
+        if !listeners.isEmpty { transport.send(.listeners, on: link) { $0.append(text: listeners.text) } }
+    }
+
+    func takeListenerAddresses(_ payload: ByteView, from peer: NodeID) { transport[peer]?.listeners = ListenerAddresses(payload) }
 
     func takeClientAddress(_ payload: ByteView, from peer: NodeID) {
         transport[peer]?.clientAddress = payload.count > ClientAddress.hostBytesMax + 8 ? nil : ClientAddress(text: payload.text)

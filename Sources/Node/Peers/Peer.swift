@@ -23,6 +23,7 @@ final class Peer {
     var incarnation: Incarnation = Incarnation(0)
     var release: Release?
     var clientAddress: ClientAddress?
+    var listeners: ListenerAddresses = ListenerAddresses()
     /// Its last known incarnation, votes and acknowledgements.
     var memory: PeerMemory
     /// Whether this incarnation has completed a handshake with it.
@@ -44,10 +45,5 @@ final class Peer {
         self.retryDelay = retryDelay
         dialAt = now
         unlinkedSince = now
-    }
-
-    /// Its client address as seen by a client that reached this node at `localAddress`.
-    func clientAddress(seenFrom localAddress: String) -> ClientAddress? {
-        clientAddress?.reachable(peerHost: ClientAddress.host(of: address), ownHost: ClientAddress.host(of: localAddress))
     }
 }

@@ -28,6 +28,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case keyUsage = 11
     /// Asks or confirms that an entry is on disk (`LogProbe`). Since cluster version 5.
     case logProbe = 12
+    /// The sender's other client listeners (`ListenerAddresses`). Sent to releases that support cluster version 5.
+    case listeners = 13
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFilePiece`).
@@ -41,7 +43,8 @@ package enum PeerFrameType: UInt8, Sendable {
     package var isCounted: Bool {
         switch self {
         case .raft, .proposals, .stateFileRequest, .stateFilePiece: true
-        case .hello, .refusal, .snapshot, .presence, .clientAddress, .message, .removal, .pulse, .keyUsage, .logProbe, .challenge,
+        case .hello, .refusal, .snapshot, .presence, .clientAddress, .listeners, .message, .removal, .pulse, .keyUsage, .logProbe,
+            .challenge,
             .proof:
             false
         }

@@ -99,6 +99,7 @@ final class PeerRouter: PeerTransportDelegate {
         case .removal: takeRemoval(frame.payload, on: link)
         case .pulse: busyKeepalive.take(frame.payload, from: peer, on: link)
         case .presence: keepalives.take(frame.payload, from: peer, on: link)
+        case .listeners: handshake.takeListenerAddresses(frame.payload, from: peer)
         case .clientAddress: handshake.takeClientAddress(frame.payload, from: peer)
         case .keyUsage where isOwnGroup: memory.takeKeyUsage(frame.payload, on: link)
         case .logProbe where isOwnGroup: replicaWaits.takeProbe(frame.payload, from: peer, on: link)

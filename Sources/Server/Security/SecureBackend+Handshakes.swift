@@ -11,7 +11,7 @@ extension SecureBackend {
         return (node, opening.session == nil ? .secret : .certificate)
     }
 
-    func handshakeCount(on purpose: SocketPurpose) -> Int { handshakeCounts[purpose] ?? 0 }
+    func handshakeCount(on purpose: SocketPurpose) -> Int { handshakeCounts[purpose.counted] ?? 0 }
 
     /// Starts the handshake on an established TCP connection.
     func begin<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
@@ -20,12 +20,12 @@ extension SecureBackend {
         if handshake.isDialled { return advance(handshake, sink: sink) }
         if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax { makeRoom() }
         handshakes[handshake.socket] = handshake
-        handshakeCounts[handshake.purpose, default: 0] += 1
+        handshakeCounts[handshake.purpose.counted, default: 0] += 1
     }
 
     private func time(for handshake: Handshake) -> Nanoseconds {
         if handshake.isDialled { return options.dialledHandshakeTime }
-        return handshake.purpose == Purpose.clients ? options.clientHandshakeTime : options.handshakeTime
+        return handshake.purpose.isForClients ? options.clientHandshakeTime : options.handshakeTime
     }
 
     /// Closes the oldest handshake of the host that has the most. Refusing the newest would let silent unauthenticated
@@ -95,7 +95,7 @@ extension SecureBackend {
             while streams.count <= Int(socket.index) { streams.append(nil) }
             streams[Int(socket.index)] = (socket, TLSStream(session, output: handshake.output))
             statistics.tlsConnections += 1
-        } else if handshake.purpose == Purpose.clients {
+        } else if handshake.purpose.isForClients {
             statistics.connectionsWithoutTLS += 1
         }
         opening = handshake
@@ -113,7 +113,7 @@ extension SecureBackend {
         if now < nextDeadline { return }
         for handshake in handshakes.values.filter({ $0.deadline <= now }) {
             // Connection pools connect long before their first command, whereas a TLS client sends immediately.
-            if handshake.isSilent && handshake.purpose == Purpose.clients && options.clientTLS == .optional {
+            if handshake.isSilent && handshake.purpose.isForClients && options.clientTLS == .optional {
                 open(handshake, sink: sink)
                 continue
             }

@@ -86,7 +86,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         if !isActive { return }
         if stream(of: socket) != nil { streams[Int(socket.index)] = nil }
         if let handshake = handshakes.removeValue(forKey: socket), !handshake.isDialled {
-            handshakeCounts[handshake.purpose, default: 0] -= 1
+            handshakeCounts[handshake.purpose.counted, default: 0] -= 1
         }
     }
 
@@ -98,7 +98,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
 
     /// Starts accepting clients without TLS, whatever the main client port requires.
     package func listenForPlainClients(on socket: BoundSocket) throws(PosixError) {
-        try lower.listen(on: socket, purpose: isActive ? Purpose.plainClients : Purpose.clients)
+        try lower.listen(on: socket, purpose: Purpose.plainClients)
     }
 
     package func watch(_ descriptor: Int32, purpose: SocketPurpose) throws(PosixError) {

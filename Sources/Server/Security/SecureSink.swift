@@ -11,29 +11,24 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
         self.sink = sink
     }
 
-    /// The owner does not distinguish between the two client ports.
-    private func reported(_ purpose: SocketPurpose) -> SocketPurpose {
-        purpose == Purpose.plainClients ? Purpose.clients : purpose
-    }
-
     func woke() { sink.woke() }
 
     func notified(_ purpose: SocketPurpose) { sink.notified(purpose) }
 
     func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
-        guard let words = sink.refusal(on: reported(purpose), outOfDescriptors: outOfDescriptors) else { return nil }
+        guard let words = sink.refusal(on: purpose, outOfDescriptors: outOfDescriptors) else { return nil }
         // A plaintext error would make a TLS client report that it is on the wrong port.
         let mode = layer.options.tls(on: purpose)
         return mode == .off || mode == .optional ? words : ""
     }
 
     func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
-        sink.refused(on: reported(purpose), outOfDescriptors: outOfDescriptors)
+        sink.refused(on: purpose, outOfDescriptors: outOfDescriptors)
     }
 
     func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress) {
         let isGuarded = purpose == Purpose.peers ? layer.options.guardsPeers : layer.options.tls(on: purpose) != .off
-        if !isGuarded { return sink.accepted(socket, on: reported(purpose), address: address, local: local) }
+        if !isGuarded { return sink.accepted(socket, on: purpose, address: address, local: local) }
         layer.begin(Handshake(socket, purpose: purpose, address: address, origin: .accepted(local: local)), sink: sink)
     }
 

@@ -50,7 +50,7 @@ package struct SecurityOptions: Sendable {
 
     func tls(on purpose: SocketPurpose) -> Mode {
         switch purpose {
-        case Purpose.clients: clientTLS
+        case Purpose.clients, Purpose.clusterClients, Purpose.sentinelClients: clientTLS
         case Purpose.web: webTLS
         case Purpose.peers: peerTLS
         default: .off

@@ -1,6 +1,7 @@
 import Base
 import Glibc
 import Harness
+import Posix
 import RESP
 
 /// Why a client got no reply.
@@ -49,6 +50,13 @@ final class Client {
             // The object is fully initialized, so deinit closes the socket. Closing it here too could close a reused descriptor.
             throw .notConnected(String(cString: strerror(errno)))
         }
+    }
+
+    init(unixPath: String) throws(ClientError) {
+        timeout = .seconds(20)
+        descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard let address = SocketAddress(unixPath: unixPath) else { throw .notConnected("the path is too long") }
+        if address.withRaw({ connect(descriptor, $0, $1) }) != 0 { throw .notConnected(String(cString: strerror(errno))) }
     }
 
     deinit { close(descriptor) }

@@ -143,7 +143,8 @@ final class FigureSource {
     var statistics: NodeStatistics { node.context.statistics }
     var driver: DriverStatistics { node.context.driverStatistics }
     var rates: ActivityMonitor.Rates { node.recorder.rates }
-    var others: [NodeView.ServingNode] { client.map { node.otherNodes(for: $0) } ?? [] }
+    var others: [NodeView.ServingNode] { master != nil ? [] : client.map { node.otherNodes(for: $0) } ?? [] }
+    var master: ClientAddress? { client.flatMap { node.master(for: $0) } }
 
     /// Computed once per reply, because it scans all function libraries.
     var scripts: ScriptFigures {

@@ -60,10 +60,21 @@ extension FigureSection {
             },
         ])
 
+    /// The fields that a replica adds to the replication section. It accepts writes and is never stale.
+    static let replicaFigures: [Figure] = [
+        .text("master_host", "Host of the leader's cluster port.") { $0.master?.host ?? "" },
+        .gauge("master_port", "The leader's cluster port.") { Int($0.master?.port ?? 0) },
+        .constant("master_link_status", "up"), .constant("master_sync_in_progress", "0"),
+        .gauge("slave_repl_offset", "Raft commit index.") { Int($0.raft.commitIndex.rawValue) },
+        .constant("slave_priority", "100"), .constant("slave_read_only", "0"),
+    ]
+
     static let replication = FigureSection(
         name: "replication",
         figures: [
-            .constant("role", "master"),
+            .text("role", "`master`. On the cluster port, followers report `slave`, and add `master_host` and related fields.") {
+                $0.master == nil ? "master" : "slave"
+            },
             .gauge("connected_slaves", "Connected peers that the requesting client can reach.") {
                 $0.others.count
             },

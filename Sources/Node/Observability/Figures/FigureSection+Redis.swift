@@ -9,8 +9,11 @@ extension FigureSection {
             .constant("redis_version", Version.redis),
             .text("coracle_version", "Coracle version.") { _ in Version.coracle },
             .constant("redis_git_sha1", "00000000"), .constant("redis_git_dirty", "0"), .constant("redis_build_id", "0"),
-            .text("redis_mode", "`standalone`, or `sentinel` on a connection that sent SENTINEL first.") {
-                ($0.client?.mode ?? .standalone).rawValue
+            .text(
+                "redis_mode",
+                "`cluster` on the cluster port, `sentinel` on the Sentinel port or after SENTINEL, otherwise `standalone`."
+            ) {
+                ($0.client?.mode.reported ?? .standalone).rawValue
             },
             .text("os", "Operating system.") { $0.node.options.server.operatingSystem },
             .text("arch_bits", "Architecture word size, in bits.") { $0.node.options.server.architecture },
@@ -20,7 +23,11 @@ extension FigureSection {
             },
             .gauge("process_id", "Process ID.") { Int($0.node.options.server.processID) },
             .text("run_id", "40 hexadecimal digits that identify this process; they change on restart.") { $0.node.runID },
-            .gauge("tcp_port", "Client port.") { Int($0.node.options.server.clientPort) },
+            .gauge("tcp_port", "Client port; on the cluster port or the Sentinel port, that port.") { source in
+                let server: ServerInformation = source.node.options.server
+                return Int(
+                    server.listeners.address(of: source.client?.listener ?? .ordinary, ordinary: nil)?.port ?? server.clientPort)
+            },
             .gauge("server_time_usec", "Unix time on this node (INFO reports it in microseconds).") {
                 Int($0.node.now.wall.microseconds)
             },
@@ -180,7 +187,10 @@ extension FigureSection {
         ])
 
     static let modules = FigureSection(name: "modules", figures: [])
-    static let cluster = FigureSection(name: "cluster", figures: [.constant("cluster_enabled", "0")])
+    static let cluster = FigureSection(
+        name: "cluster",
+        figures: [.text("cluster_enabled", "1 on the cluster port, otherwise 0.") { $0.client?.listener == .cluster ? "1" : "0" }]
+    )
 
     /// Shown only when asked for by name, because tools treat a server that shows this section as only a Sentinel.
     static let sentinel = FigureSection(
@@ -195,13 +205,14 @@ extension FigureSection {
             .rows("master", "Per master name: the address given to clients and the number of other nodes.") { source in
                 let nodes = source.client.map { source.node.servingNodes(for: $0) } ?? []
                 let others = max(0, nodes.count - 1)
+                let sentinels: Int = source.client.map { source.node.otherSentinels(for: $0).count + 1 } ?? 0
                 return source.machine.sentinelNames.enumerated().map { index, name in
                     Figure.Row(
                         "\(index)",
                         [
                             ("name", .text(name)), ("status", .text(source.node.replica.isRefusingCommands ? "odown" : "ok")),
                             ("address", .text(nodes.first?.address.text ?? "")), ("slaves", .integer(Int64(others))),
-                            ("sentinels", .integer(Int64(nodes.count))),
+                            ("sentinels", .integer(Int64(sentinels))),
                         ])
                 }
             },
