@@ -196,6 +196,7 @@ final class ScriptEngine {
         limits.bytesMax = execution.scriptBytesMax
         if limits.bytesMax < execution.scriptLimits.bytes { limits.stringBytesMax = min(limits.stringBytesMax, limits.bytesMax) }
         limits.boundsTableWork = execution.clusterVersion >= .fourth
+        limits.pausesMatches = execution.clusterVersion >= .fifth
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead)

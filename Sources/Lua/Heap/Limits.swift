@@ -19,6 +19,8 @@ package struct Limits: Sendable {
     /// Whether `table.insert`, `remove` and `sort` count their worst cases and can pause in them. That changes instruction counts, so it is off for
     /// log entries from before cluster version 4.
     package var boundsTableWork: Bool = false
+    /// Whether a long pattern match pauses, instead of failing with "pattern too complex". Off before cluster version 5.
+    package var pausesMatches: Bool = false
 
     /// A string has 32 bits for its length.
     static let stringBytesEver = 1 << 31

@@ -1,12 +1,14 @@
 import Base
 
 /// Matches Lua's patterns by backtracking, with an explicit stack whose depth is bounded by the pattern's length. Every step is
-/// charged to the run, and one match that needs too many ends with an error instead of holding up the machine.
+/// charged to the run. A long match returns `paused`, and a new matcher continues it from `savedMatch`.
 struct PatternMatcher {
     /// Captures that a pattern may have.
     static let capturesMax = 32
-    /// Steps of one match: some tenths of a second, in which the machine can't pause.
+    /// Steps of one match without `Limits.pausesMatches`: some tenths of a second, in which the machine can't pause.
     static let stepsMax = 1 << 23
+    /// The result of a match that is not finished yet.
+    static let paused: Int = -2
 
     /// A part of the subject that a pattern marked.
     struct Capture {
@@ -42,6 +44,10 @@ struct PatternMatcher {
 
     private let machine: Machine
     private let stepsMax: Int
+    /// A match pauses at its first backtracking point after this many steps.
+    private let stepsPerPause: Int
+    /// The positions in the subject and the pattern at which a paused match continues.
+    private var resumption: (place: Int, item: Int)?
     let subject: ByteView
     let pattern: ByteView
     /// The byte that every match begins with, or -1.
@@ -64,9 +70,11 @@ struct PatternMatcher {
     private var alternativeCapacity = 0
 
     /// The pattern, without the `^` of an anchor, ends at its first zero byte, if it has one. `free` ends the matcher.
-    init(_ machine: Machine, subject: ByteView, pattern: ByteView, stepsMax: Int = PatternMatcher.stepsMax) {
+    init(_ machine: Machine, subject: ByteView, pattern: ByteView) {
         self.machine = machine
-        self.stepsMax = stepsMax
+        let pauses: Bool = machine.heap.state.pointee.limits.pausesMatches
+        stepsMax = pauses ? .max : PatternMatcher.stepsMax
+        stepsPerPause = pauses ? StringLibrary.stepsPerTurn : .max
         self.subject = subject
         self.pattern = pattern.slice(0, pattern.firstIndex(of: 0) ?? pattern.count)
         firstByte = PatternMatcher.firstByte(self.pattern)
@@ -131,7 +139,7 @@ struct PatternMatcher {
             alternatives, alternativeCapacity * MemoryLayout<Alternative>.stride)
     }
 
-    /// Matches the pattern with the subject from `start` on; returns the end of the match, or -1.
+    /// Matches the pattern with the subject from `start` on; returns the end of the match, -1 if there is none, or `paused`.
     mutating func match(at start: Int) throws(Failure) -> Int {
         steps = 0
         stepsLimit = min(machine.heap.instructionsLeft, stepsMax)
@@ -139,10 +147,15 @@ struct PatternMatcher {
             machine.heap.state.pointee.allocator.budget -= steps
             stepsTotal += steps
         }
-        captureCount = 0
-        alternativeCount = 0
         var place = start
         var item = 0
+        if let resumption {
+            (place, item) = resumption
+            self.resumption = nil
+        } else {
+            captureCount = 0
+            alternativeCount = 0
+        }
         while item < pattern.count {
             let byte = pattern[item]
             let fits: Bool
@@ -162,9 +175,52 @@ struct PatternMatcher {
                 }
             default: fits = try matchSingle(&place, &item)
             }
-            if !fits, !(try backtrack(&place, &item)) { return -1 }
+            if fits { continue }
+            if !(try backtrack(&place, &item)) { return -1 }
+            if steps > stepsPerPause {
+                resumption = (place, item)
+                return PatternMatcher.paused
+            }
         }
         return place
+    }
+
+    /// The state of a paused match as a string, which can stay on the Lua stack.
+    @inline(never)
+    func savedMatch() throws(Failure) -> Value {
+        guard let resumption else { unreachable("only a paused match is saved") }
+        let byteCount: Int = 4 * (3 + 2 * captureCount + 4 * alternativeCount)
+        try machine.heap.requireRoom(forString: byteCount)
+        let bytes = ByteBuffer(capacity: byteCount)
+        for number in [resumption.place, resumption.item, captureCount] { bytes.append(integer: Int32(number)) }
+        for index in 0..<captureCount {
+            bytes.append(integer: captures[index].start)
+            bytes.append(integer: captures[index].count)
+        }
+        for index in 0..<alternativeCount {
+            let one: Alternative = alternatives.unsafelyUnwrapped[index]
+            for number in [one.subject, one.count, one.item, Int32(one.kind.rawValue)] { bytes.append(integer: number) }
+        }
+        return withExtendedLifetime(bytes) { Value(machine.heap.makeString(bytes.view)) }
+    }
+
+    /// Makes the next call of `match` continue a saved match.
+    @inline(never)
+    mutating func resume(_ saved: Value) throws(Failure) {
+        let bytes: ByteView = ByteString(saved.address).view
+        var offset: Int = 0
+        func next() -> Int32 {
+            defer { offset += 4 }
+            return bytes.integer(at: offset, as: Int32.self)
+        }
+        resumption = (Int(next()), Int(next()))
+        captureCount = Int(next())
+        for index in 0..<captureCount { captures[index] = Capture(start: next(), count: next()) }
+        while offset < bytes.count {
+            let (subject, count, item) = (next(), next(), next())
+            guard let kind = Alternative.Kind(rawValue: UInt8(next())) else { unreachable("a saved match can be decoded") }
+            try push(Alternative(subject: subject, count: count, item: item, kind: kind))
+        }
     }
 
     @inline(__always)

@@ -6,6 +6,8 @@ import Base
 extension StringLibrary {
     /// Steps of matching after which the machine gets a chance to pause.
     static let stepsPerTurn = 1 << 20
+    /// The value of `call.step` with which a search resumes inside a match. Step 1 resumes between two matches.
+    private static let insideMatch: Int = 2
 
     static func find(_ call: inout Call) throws(Failure) { try search(&call, isFind: true) }
 
@@ -27,8 +29,15 @@ extension StringLibrary {
         let isAnchored = !pattern.isEmpty && pattern[0] == UInt8(ascii: "^")
         var matcher = PatternMatcher(call.machine, subject: subject, pattern: isAnchored ? pattern.dropFirst(1) : pattern)
         defer { matcher.free() }
+        if call.step == insideMatch { try matcher.resume(call.kept(1)) }
         while let place = isAnchored ? start : matcher.nextStart(start) {
             let end = try matcher.match(at: place)
+            if end == PatternMatcher.paused {
+                let saved: Value = try matcher.savedMatch()
+                call.push(place)
+                call.push(saved)
+                return call.pause(step: insideMatch)
+            }
             if end >= 0 {
                 if isFind {
                     call.push(place + 1)
@@ -74,8 +83,14 @@ extension StringLibrary {
         var start = Int(call[captured: 2].asNumber)
         var matcher = PatternMatcher(call.machine, subject: subject, pattern: pattern)
         defer { matcher.free() }
+        if call.step == insideMatch { try matcher.resume(call.kept(0)) }
         while let place = matcher.nextStart(start) {
             let end = try matcher.match(at: place)
+            if end == PatternMatcher.paused {
+                call[captured: 2] = Value(place)
+                call.push(try matcher.savedMatch())
+                return call.pause(step: insideMatch)
+            }
             if end >= 0 {
                 call[captured: 2] = Value(end == place ? end + 1 : end)
                 return try matcher.pushCaptures(&call, from: place, to: end, wholeIfNone: true)

@@ -6,6 +6,7 @@ extension StringLibrary {
     private enum Step {
         static let afterPause = 1
         static let afterCall = 2
+        static let insideMatch = 3
     }
 
     static func gsub(_ call: inout Call) throws(Failure) {
@@ -32,6 +33,7 @@ extension StringLibrary {
             state.end = Int(call.kept(4).asNumber)
         }
         do {
+            if call.step == Step.insideMatch { try state.matcher.resume(call.kept(5)) }
             if call.step == Step.afterCall {
                 try state.append(call.answer(0))
                 if isAnchored { return try state.finish(&call) }
@@ -53,6 +55,12 @@ extension StringLibrary {
                 state.place = next
             }
             state.end = try state.matcher.match(at: next)
+            if state.end == PatternMatcher.paused {
+                let saved: Value = try state.matcher.savedMatch()
+                state.keep(&call)
+                call.push(saved)
+                return call.pause(step: Step.insideMatch)
+            }
             if state.end >= 0 {
                 state.matches += 1
                 guard let value = try replacement(&call, &state) else { return }
