@@ -72,9 +72,9 @@ extension Execution {
         var omitsValues: Bool = false
     }
 
-    /// The cursor at argument 2. Returns nil after replying with an error.
+    /// The position of the cursor at argument 2. Returns nil after replying with an error.
     func scanCursor() -> UInt64? {
-        if let cursor = KeyCommands.parseCursor(arguments[2]) { return cursor }
+        if let cursor = KeyCommands.parseCursor(arguments[2]) { return scanPosition(ofCursor: cursor) }
         reply.error("ERR invalid cursor")
         return nil
     }
@@ -130,7 +130,7 @@ extension Execution {
         let (written, cursor) = step(ReplyWriter(elements, version: reply.version, discards: reply.discards))
         if !fits(elements) { return }
         reply.array(2)
-        reply.bulk(text: String(cursor))
+        reply.bulk(text: String(scanCursor(at: cursor)))
         reply.array(written)
         reply.preformatted(elements.view)
     }

@@ -156,7 +156,8 @@ extension HashCommands {
         guard let scan = execution.scanOptions(cursor: cursor, allowsNoValues: true) else { return }
         execution.replyScan { writer in
             var written = 0
-            let next = hash.scan(from: scan.cursor, count: scan.count, seed: execution.seed) { field, value in
+            let next = hash.scan(from: scan.cursor, count: scan.count, isAligned: execution.alignsScans, seed: execution.seed) {
+                field, value in
                 if let pattern = scan.pattern, !field.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(field)
                 if !scan.omitsValues { writer.bulk(value) }

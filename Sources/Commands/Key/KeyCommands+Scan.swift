@@ -48,7 +48,8 @@ extension KeyCommands {
         keys.limitGrowth(to: execution.budget.workBytes)
         let writer = ReplyWriter(keys, version: reply.version, discards: reply.discards)
         var count = 0
-        let next = execution.keyspace.scan(from: cursor, count: options.count) { entry in
+        let start: UInt64 = execution.scanPosition(ofCursor: cursor)
+        let next = execution.keyspace.scanPage(from: start, count: options.count, isAligned: execution.alignsScans) { entry in
             if !execution.isAlive(entry) { return }
             if let type = options.type, !type.equalsIgnoringCase(entry.type.name) { return }
             if let pattern = options.pattern, !globMatch(pattern, entry.key) { return }
@@ -57,7 +58,7 @@ extension KeyCommands {
         }
         if !execution.fits(keys) { return }
         reply.array(2)
-        reply.bulk(decimal: Int64(next))
+        reply.bulk(decimal: Int64(execution.scanCursor(at: next)))
         reply.array(count)
         reply.preformatted(keys.view)
     }

@@ -209,7 +209,8 @@ enum SetCommands {
         guard let scan = execution.scanOptions(cursor: cursor) else { return }
         execution.replyScan { writer in
             var written = 0
-            let next = set.scan(from: scan.cursor, count: scan.count, seed: execution.seed) { member in
+            let next = set.scan(from: scan.cursor, count: scan.count, isAligned: execution.alignsScans, seed: execution.seed) {
+                member in
                 if let pattern = scan.pattern, !member.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(member)
                 written += 1

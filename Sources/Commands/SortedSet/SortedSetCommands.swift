@@ -387,7 +387,9 @@ enum SortedSetCommands {
         guard let scan = execution.scanOptions(cursor: cursor) else { return }
         execution.replyScan { writer in
             var written = 0
-            let next = value.scan(from: scan.cursor, count: scan.count, seed: execution.keyspace.seed) { member, score in
+            let next = value.scan(
+                from: scan.cursor, count: scan.count, isAligned: execution.alignsScans, seed: execution.keyspace.seed
+            ) { member, score in
                 if let pattern = scan.pattern, !member.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(member)
                 writer.bulk(text: formatDouble(score))

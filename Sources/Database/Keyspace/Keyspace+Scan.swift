@@ -30,6 +30,17 @@ extension Keyspace {
         return position
     }
 
+    /// One page of SCAN. If `isAligned`, it extends to the next multiple of `ScanCursor.positionStep`.
+    package func scanPage(from start: UInt64, count: Int, isAligned: Bool, _ body: (StoredKey) -> Void) -> UInt64 {
+        var next: UInt64 = scan(from: start, count: count, body)
+        if !isAligned { return next }
+        let end: UInt64 = (next + ScanCursor.positionStep - 1) / ScanCursor.positionStep * ScanCursor.positionStep
+        while next != 0 && next < end {
+            next = scan(from: next, count: 1) { if Keyspace.position(hashOf($0.key)) < end { body($0) } }
+        }
+        return end % Keyspace.positionEnd
+    }
+
     /// Scans one subtable. Returns the next position once `seen` reaches the limit, or nil at the subtable's end.
     private func scan(
         _ subtable: Subtable, from position: UInt64, limit: Int, _ seen: inout Int, _ body: (StoredKey) -> Void

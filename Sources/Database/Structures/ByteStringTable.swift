@@ -46,17 +46,22 @@ import Base
 
     /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the next cursor, or 0 at the end.
     /// An entry that exists from the first call to the last is seen exactly once.
-    @usableFromInline func scan(from cursor: UInt64, count: Int, _ body: (KeyedLeaf, Int) -> Void) -> UInt64 {
+    ///
+    /// - Parameter isAligned: whether the next cursor must be a multiple of `ScanCursor.positionStep`.
+    @usableFromInline func scan(from cursor: UInt64, count: Int, isAligned: Bool = false, _ body: (KeyedLeaf, Int) -> Void)
+        -> UInt64
+    {
         if cursor >> ByteStringTable.cursorBits != 0 { return 0 }
         let shift = 64 - ByteStringTable.cursorBits
+        let stepBits: UInt64 = isAligned ? ScanCursor.stepBits : 0
         var seen = 0
         var last: UInt64 = 0
         var next: UInt64 = 0
         tree.forEach(from: tree.countBelow(cursor << shift)) { leaf, index in
-            let place = leaf.key(index) >> shift
+            let place = leaf.key(index) >> (shift + stepBits)
             // Members with the same cursor position are returned together.
             if seen >= count && place != last {
-                next = last + 1
+                next = (last + 1) << stepBits
                 return false
             }
             body(leaf, index)

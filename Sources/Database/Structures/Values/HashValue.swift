@@ -180,7 +180,9 @@ import Base
     }
 
     /// One step of HSCAN: everything at once while it is packed.
-    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, PackedElement) -> Void)
+    @inlinable package func scan(
+        from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement, PackedElement) -> Void
+    )
         -> UInt64
     {
         if isPacked {
@@ -188,7 +190,7 @@ import Base
             return 0
         }
         let hiding = self.hiding
-        return ByteStringTable(root: page, seed: seed).scan(from: cursor, count: count) { leaf, index in
+        return ByteStringTable(root: page, seed: seed).scan(from: cursor, count: count, isAligned: isAligned) { leaf, index in
             if let hiding, hiding.isExpired(leaf.member(index)) { return }
             body(PackedElement(raw: leaf.member(index)), PackedElement(raw: leaf.value(index)))
         }

@@ -158,7 +158,9 @@ import Base
     }
 
     /// One step of SSCAN: everything at once while it is small.
-    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement) -> Void) -> UInt64 {
+    @inlinable package func scan(from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement) -> Void)
+        -> UInt64
+    {
         if encoding != .hashtable {
             forEach { member in
                 body(member)
@@ -166,7 +168,7 @@ import Base
             }
             return 0
         }
-        return ByteStringTable(root: page, seed: seed).scan(from: cursor, count: count) { leaf, index in
+        return ByteStringTable(root: page, seed: seed).scan(from: cursor, count: count, isAligned: isAligned) { leaf, index in
             body(PackedElement(raw: leaf.member(index)))
         }
     }

@@ -286,8 +286,9 @@ import Base
     }
 
     /// One step of ZSCAN: everything at once while it is small.
-    @inlinable package func scan(from cursor: UInt64, count: Int, seed: UInt64, _ body: (PackedElement, Double) -> Void) -> UInt64
-    {
+    @inlinable package func scan(
+        from cursor: UInt64, count: Int, isAligned: Bool, seed: UInt64, _ body: (PackedElement, Double) -> Void
+    ) -> UInt64 {
         if isPacked {
             forEach { member, score in
                 body(member, score)
@@ -295,7 +296,7 @@ import Base
             }
             return 0
         }
-        return table(seed: seed).index.scan(from: cursor, count: count) { leaf, place in
+        return table(seed: seed).index.scan(from: cursor, count: count, isAligned: isAligned) { leaf, place in
             let key = leaf.value(place).integer(at: 0, as: UInt64.self)
             body(PackedElement(raw: leaf.member(place)), OrderedTable.score(key))
         }
