@@ -9,6 +9,7 @@ final class ScriptEngine {
     final class Script {
         let unit: Engine.Unit
         let header: ScriptHeader
+        let hash: [UInt8]
         /// The SHA-1 in hexadecimal.
         let digits: [UInt8]
         /// Whether it is known to be within `newSourceLimits`.
@@ -17,6 +18,7 @@ final class ScriptEngine {
         init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8]) {
             self.unit = unit
             self.header = header
+            self.hash = hash
             digits = SHA1.digits(of: hash)
         }
     }

@@ -138,6 +138,7 @@ package enum ScriptingCommands {
         guard let keys = keyCount(execution) else { return }
         if let engine = execution.scripting.runner.map(engine), let script = engine.calledBefore(execution.arguments[1]) {
             execution.scripting.meter.willWork?()
+            execution.noteScriptUse(script.hash)
             if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
             return
         }
@@ -147,6 +148,7 @@ package enum ScriptingCommands {
         let engine = engine(of: execution)
         guard let script = engine.script(hash, source, execution.reply) else { return }
         engine.noteCall(script)
+        execution.noteScriptUse(hash)
         if mayRun(script, isReadOnly, execution) { engine.run(script, keys: keys, isReadOnly: isReadOnly) }
     }
 

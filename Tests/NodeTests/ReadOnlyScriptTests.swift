@@ -40,6 +40,18 @@ import Testing
         #expect(ask("EVAL_RO \"return return\" 0", "EXISTS k").hasSuffix("near 'return'\r\n:0\r\n"))
     }
 
+    @Test(arguments: ["EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0", "EVAL_RO \"return 1\" 0"])
+    func readsKeepAScriptInTheCache(call: String) {
+        _ = ask("EVAL \"return 1\" 0")
+        for round in 0..<4 {
+            _ = ask((0..<150).map { "EVAL \"return 'other \(round) \($0)'\" 0" }.joined(separator: "\r\n"))
+            #expect(ask("SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db", call) == "*1\r\n:1\r\n:1\r\n")
+            let before = leader.node?.raft.commitIndex
+            #expect(ask(call) == ":1\r\n" && leader.node?.raft.commitIndex == before)
+        }
+        #expect(leader.node?.machine.scriptFigures.scripts == 500)
+    }
+
     @Test func readOnlyScriptsCanCallLocalCommands() {
         let script =
             "\"return {redis.call('memory', 'usage', 'k') > 0, redis.call('info', 'coracle'):match('raft_role:(%a+)')}\" 0"

@@ -6,16 +6,25 @@ import RESP
 ///
 ///     UInt8 1 for SCRIPT LOAD, 0 for EVAL | UInt64 sequence | the source
 ///
-/// A script cached by EVAL is evicted after `evaluatedMax` newer ones, or when the cache is full. One from SCRIPT LOAD stays.
+/// Of the scripts cached by EVAL, the one with the lowest sequence is evicted when there are more than `evaluatedMax`, or when the
+/// cache is full. One from SCRIPT LOAD stays. From cluster version 5, using a script gives it a new sequence. That is stored under `u`
+/// followed by the hash, so that the source isn't copied.
 package struct ScriptCache {
     static let evaluatedMax = 500
     /// The maximum total size of all sources.
     static let bytesMax = 64 << 20
     static let headBytes = 9
 
-    /// The scripts cached by EVAL, oldest first. May include some that were since removed or loaded with SCRIPT LOAD.
-    private(set) var evaluated = RingBuffer<(sequence: UInt64, hash: [UInt8])>()
-    private(set) var evaluatedCount = 0
+    /// The last use of a script cached by EVAL, and the value of `additions` at that time.
+    private typealias Use = (sequence: UInt64, additions: Int)
+
+    /// The scripts cached by EVAL, by hash.
+    private var evaluated: [[UInt8]: Use] = [:]
+    /// The highest sequence in `evaluated`.
+    private var newestSequence: UInt64 = 0
+    /// How many scripts EVAL has added since the state was loaded. It differs between nodes.
+    private var additions: Int = 0
+    var evaluatedCount: Int { evaluated.count }
     private(set) var count = 0
     private(set) var byteCount = 0
     /// The size of the scripts from SCRIPT LOAD.
@@ -31,16 +40,42 @@ package struct ScriptCache {
             loadedByteCount += bytes
             return
         }
-        evaluatedCount += 1
-        evaluated.append((sequence, hash))
+        additions += 1
+        evaluated[hash] = (sequence, additions)
+        newestSequence = max(newestSequence, sequence)
     }
 
-    mutating func removed(bytes: Int, wasLoaded: Bool) {
+    /// Makes a script the most recently used one. Returns false if the order stays the same, and so nothing needs to be stored.
+    mutating func use(_ hash: [UInt8], sequence: UInt64) -> Bool {
+        guard let last = evaluated[hash], last.sequence != newestSequence else { return false }
+        evaluated[hash] = (sequence, additions)
+        newestSequence = sequence
+        return true
+    }
+
+    /// The script to evict next.
+    var leastRecentlyUsed: [UInt8]? {
+        evaluated.min { a, b in
+            a.value.sequence != b.value.sequence ? a.value.sequence < b.value.sequence : a.key.lexicographicallyPrecedes(b.key)
+        }?.key
+    }
+
+    /// Whether a script is halfway to its eviction. Reads are not in the log, so a node reports them only from then on.
+    func isAging(_ hash: @autoclosure () -> [UInt8]?) -> Bool {
+        guard evaluatedCount > ScriptCache.evaluatedMax / 2, let last = hash().flatMap({ evaluated[$0] }) else { return false }
+        return additions - last.additions >= ScriptCache.evaluatedMax / 2 && last.sequence != newestSequence
+    }
+
+    mutating func removed(_ hash: [UInt8], bytes: Int, wasLoaded: Bool) {
         count -= 1
         byteCount -= bytes
-        if wasLoaded { loadedByteCount -= bytes } else { evaluatedCount -= 1 }
+        if wasLoaded {
+            loadedByteCount -= bytes
+        } else if evaluated.removeValue(forKey: hash)?.sequence == newestSequence {
+            newestSequence = evaluated.values.lazy.map(\.sequence).max() ?? 0
+        }
         check(
-            loadedByteCount >= 0 && byteCount >= loadedByteCount && evaluatedCount >= 0 && count >= evaluatedCount,
+            loadedByteCount >= 0 && byteCount >= loadedByteCount && count >= evaluatedCount,
             "only a cached script is removed")
     }
 
@@ -56,14 +91,6 @@ package struct ScriptCache {
         libraryByteCount -= bytes
         check(libraryCount >= 0 && libraryByteCount >= 0, "only a loaded library is removed")
     }
-
-    /// Clears the eviction order, after all scripts were removed.
-    mutating func dropAll() {
-        check(count == 0 && byteCount == 0, "the script cache is empty after a flush")
-        evaluated = RingBuffer()
-    }
-
-    mutating func dropOldest() { _ = evaluated.popFirst() }
 }
 
 extension Execution {
@@ -86,10 +113,25 @@ extension Execution {
 
     private func scriptKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "s")] + hash }
 
+    private func useKey(_ hash: [UInt8]) -> [UInt8] { [UInt8(ascii: "u")] + hash }
+
+    /// Moves a script that EVAL cached to the end of the eviction order. Reads can't change that order.
+    package func noteScriptUse(_ hash: [UInt8]) {
+        let sequence: UInt64 = changes + 1
+        guard scripting.cache.evaluatedCount > 1, clusterVersion >= .fifth, !isRead, scripting.cache.use(hash, sequence: sequence) else { return }
+        withUnsafeBytes(of: sequence.littleEndian) { value in
+            useKey(hash).withView { setSystemKey(.script, $0, ByteView(value)) }
+        }
+        onceCapture.noteScriptCached(changes: 1)
+    }
+
     /// Adds a script to the cache; returns an error if it does not fit.
     package func keepScript(_ hash: [UInt8], _ source: ByteView, isLoaded: Bool) -> String? {
         let known = scriptRecord(hash)
-        if let known, !isLoaded || known[0] == 1 { return nil }
+        if let known, !isLoaded || known[0] == 1 {
+            noteScriptUse(hash)
+            return nil
+        }
         // Only loaded scripts count here: those cached by EVAL are evicted below.
         if isLoaded && scripting.cache.loadedByteCount + source.count > ScriptCache.bytesMax {
             return
@@ -105,18 +147,17 @@ extension Execution {
         scripting.cache.add(changes + 1, hash, bytes: source.count, isLoaded: isLoaded)
         scriptKey(hash).withView { setSystemKey(.script, $0, value.view) }
         while scripting.cache.evaluatedCount > ScriptCache.evaluatedMax || scripting.cache.byteCount > ScriptCache.bytesMax {
-            guard let oldest = scripting.cache.evaluated.first else { break }
-            scripting.cache.dropOldest()
-            guard let known = scriptRecord(oldest.hash) else { continue }
-            if known[0] == 0 && known.integer(at: 1, as: UInt64.self) == oldest.sequence { forgetScript(oldest.hash) }
+            guard let oldest = scripting.cache.leastRecentlyUsed else { break }
+            forgetScript(oldest)
         }
         return nil
     }
 
     private func forgetScript(_ hash: [UInt8]) {
         guard let known = scriptRecord(hash) else { unreachable("a script to remove is in the cache") }
-        scripting.cache.removed(bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
+        scripting.cache.removed(hash, bytes: known.count - ScriptCache.headBytes, wasLoaded: known[0] == 1)
         scriptKey(hash).withView { _ = removeRecord(.script, $0) }
+        useKey(hash).withView { _ = removeRecord(.script, $0) }
         scripting.runner?.forget(hash)
     }
 
@@ -128,14 +169,19 @@ extension Execution {
         }
         all = all.ordered { $0.lexicographicallyPrecedes($1) }
         for hash in all { forgetScript(hash) }
-        scripting.cache.dropAll()
+        check(scripting.cache.count == 0 && scripting.cache.byteCount == 0, "the script cache is empty after a flush")
     }
 
     /// Rebuilds the counters and the eviction order after a state was loaded.
     func indexScripts() {
         scripting.cache = ScriptCache()
         var found: [(sequence: UInt64, hash: [UInt8], bytes: Int, isLoaded: Bool)] = []
+        var uses: [[UInt8]: UInt64] = [:]
         forEachRecord(.script) { key, value, _ in
+            if key[0] == UInt8(ascii: "u") {
+                uses[key.dropFirst(1).array] = value.integer(at: 0, as: UInt64.self)
+                return
+            }
             if key[0] != UInt8(ascii: "s") { return scripting.cache.libraryCame(bytes: value.count) }
             found.append(
                 (
@@ -143,6 +189,7 @@ extension Execution {
                     value[0] == 1
                 ))
         }
+        for place in found.indices { found[place].sequence = max(found[place].sequence, uses[found[place].hash] ?? 0) }
         found = found.ordered { $0.sequence < $1.sequence }
         for one in found { scripting.cache.add(one.sequence, one.hash, bytes: one.bytes, isLoaded: one.isLoaded) }
     }

@@ -27,7 +27,7 @@ extension StateMachine {
     package enum ScriptRoute {
         /// It runs only on this node, or is not found.
         case read
-        /// It runs only on this node, after its source is replicated for EVALSHA (`Notice.scriptOffered`).
+        /// It runs only on this node, after the script cache of all nodes is updated (`scriptCacheUpdate`).
         case readWhenKept
         /// It goes through the log after all.
         case log
@@ -36,10 +36,20 @@ extension StateMachine {
     /// The route of a command that `runsScript`, given the current state.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
+        if clusterVersion >= .fifth && execution.scripts.isAging(scriptHash(command, arguments)) { return .readWhenKept }
         guard command.kind == .eval, let keys = parseInteger(arguments[2]),
             (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
         else { return .read }
         return clusterVersion >= .third ? .readWhenKept : .log
+    }
+
+    /// The internal command for the route `readWhenKept`.
+    package func scriptCacheUpdate(_ command: Command, _ arguments: Arguments) -> [[UInt8]] {
+        [[(command.kind == .evalSHA ? Notice.scriptUsed : Notice.scriptOffered).rawValue], arguments[1].array]
+    }
+
+    private func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
+        command.kind == .eval ? SHA1.hash(arguments[1]) : command.kind == .evalSHA ? SHA1.hash(digits: arguments[1]) : nil
     }
 
     /// The declared flags of the command's script or function; nil if it is unknown.
@@ -69,6 +79,13 @@ extension StateMachine {
         if !execution.runnerForWork().compiles(hash, source, nobody) { return }
         _ = execution.keepScript(hash, source, isLoaded: false)
         execution.withinSlice {}
+    }
+
+    /// `Notice.scriptUsed`.
+    func takeScriptUse() {
+        guard arguments.count == 2, let hash = SHA1.hash(digits: arguments[1]) else { return }
+        execution.noteScriptUse(hash)
+        execution.endCommand()
     }
 
     /// Sets the node that answers node-local commands for scripts that run as reads.

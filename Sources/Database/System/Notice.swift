@@ -38,6 +38,9 @@ package enum Notice: UInt8, Sendable {
     case scriptGoesOn = 80
     /// Kills a script that has not written. Arguments: its entry's index and its number within the entry.
     case scriptEnds = 81
+    /// The sender is about to run a cached script as a read, which postpones its eviction. Argument: its hash in hexadecimal. Since
+    /// cluster version 5.
+    case scriptUsed = 82
     /// Raises the cluster version, once all members support it. Since version 3, a second argument of 1 means that the cluster is
     /// new and starts in protected mode.
     case clusterVersion = 96
@@ -68,6 +71,7 @@ extension StateMachine {
         let item = execution.item
         guard arguments[0].count == 1, let notice = Notice(rawValue: arguments[0][0]) else { return }
         if notice == .scriptOffered { return takeOfferedScript() }
+        if notice == .scriptUsed { return takeScriptUse() }
         if notice == .evict { return takeEvictions() }
         if notice == .keysMissed { return takeMissedKeys() }
         if notice == .listenerNamed { return takeListenerName() }
@@ -113,7 +117,7 @@ extension StateMachine {
         // The node compares digests, outside of the state that they describe.
         case .digestRequested, .digestComputed: return
         case .clientGone, .unwatched, .claim, .nodeAbsent, .keysMissed, .keepsCopies, .listenerNamed, .nodeUnheard,
-            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered, .evict:
+            .listenersReached, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .scriptOffered, .scriptUsed, .evict:
             return
         }
     }

@@ -345,7 +345,7 @@ final class ReadServer: NodeComponent {
         switch machine.route(command, arguments) {
         case .readWhenKept where mayOffer:
             let notice = Arguments()
-            notice.replace(with: [[Notice.scriptOffered.rawValue], arguments[1].array])
+            notice.replace(with: machine.scriptCacheUpdate(command, arguments))
             writes.propose(.notice, notice, for: connection, database: 0)
             connection.hasOfferedScript = true
             if batch === connection.postponed {
