@@ -366,13 +366,14 @@ final class ScriptHost {
         host(call).version = number == 3 ? .three : .two
     }
 
-    /// `redis.set_repl`: only REPL_ALL is accepted, because a script's writes are always replicated.
+    /// `redis.set_repl`: has no effect, because a script's writes are always replicated. Before cluster version 5, only REPL_ALL is
+    /// accepted.
     private static func setReplication(_ call: inout Call) throws(Failure) {
         if call.count != 1 { throw raised("ERR redis.set_repl() requires two arguments.", call.heap) }
         guard let flags = setting(call), flags >= 0, flags <= 3 else {
             throw raised("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.", call.heap)
         }
-        if flags != 3 {
+        if flags != 3 && host(call).execution.clusterVersion < .fifth {
             throw raised("ERR redis.set_repl: what a script writes is on every node here", call.heap)
         }
     }

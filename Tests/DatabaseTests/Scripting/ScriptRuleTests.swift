@@ -65,6 +65,14 @@ import Testing
         }
     }
 
+    @Test func setReplHasNoEffectFromVersion5() {
+        let command: [String] = ["EVAL", "redis.set_repl(redis.REPL_NONE) return redis.call('incr', 'n')", "0"]
+        #expect(TestMachine(version: .fourth).run(command).contains("is on every node here"))
+        let machine = TestMachine()
+        #expect(machine.run(command) == ":1\r\n" && machine.run("GET n") == "$1\r\n1\r\n")
+        #expect(machine.run(["EVAL", "redis.set_repl(4)", "0"]).contains("Invalid replication flags"))
+    }
+
     @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
         let (unset, set) = (TestMachine(version: .second), TestMachine(version: .second))
         set.run("KV.SET-PARAMETER script-max-instructions 50000")
