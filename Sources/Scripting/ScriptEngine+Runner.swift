@@ -5,7 +5,7 @@ import RESP
 
 extension ScriptEngine: ScriptRunner {
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool { script(hash, source, reply) != nil }
-    func flags(ofCalled digits: ByteView) -> ScriptFlags? { calledBefore(digits)?.header.flags }
+    func flags(ofCalled digits: ByteView) -> ScriptFlags? { calledBefore(digits)?.routingFlags }
     func flags(ofFunction name: ByteView) -> ScriptFlags? { function(name)?.flags }
     func loadFunctions() -> Int { loadedLibraries().reduce(0) { $0 + $1.functions.count } }
     func letScriptsAsk(_ node: any ScriptNode) { host.node = node }

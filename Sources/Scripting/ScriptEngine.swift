@@ -9,13 +9,15 @@ final class ScriptEngine {
     final class Script {
         let unit: Engine.Unit
         let header: ScriptHeader
+        let routingFlags: ScriptFlags
         let hash: [UInt8]
         /// The SHA-1 in hexadecimal.
         let digits: [UInt8]
         /// Whether it is known to be within `newSourceLimits`.
         var passesAsNew = false
 
-        init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8]) {
+        init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8], routingFlags: ScriptFlags) {
+            self.routingFlags = routingFlags
             self.unit = unit
             self.header = header
             self.hash = hash
@@ -64,6 +66,7 @@ final class ScriptEngine {
     private var label: [UInt8] = []
     private var reply: ReplyWriter
     private var database = 0
+    private var wasAbandoned: Bool = false
     /// The number of runs started.
     private(set) var runCount: UInt64 = 0
     /// Garbage collection counts against the slice too: this many instructions per step.
@@ -119,7 +122,8 @@ final class ScriptEngine {
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
             if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { forgetScripts() }
-            let script = Script(unit, header, hash)
+            let script = Script(
+                unit, header, hash, routingFlags: ScriptCallFinder.routingFlags(of: source, header, execution.table))
             script.passesAsNew = isNew
             compiled[hash] = script
             compiledBytes += unit.bytes
@@ -189,6 +193,7 @@ final class ScriptEngine {
         if libraries == nil && execution.scripting.cache.libraryCount > 0 { _ = loadedLibraries() }
         isRunning = true
         isFunctionRunning = globals != nil
+        wasAbandoned = false
         runCount += 1
         self.label = label
         reply = execution.reply
@@ -201,7 +206,7 @@ final class ScriptEngine {
         limits.pausesMatches = execution.clusterVersion >= .fifth
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
-        host.begin(isReadOnly: isReadOnly || execution.isRead)
+        host.begin(isReadOnly: isReadOnly || execution.isRead, isTentative: execution.isRead && !isReadOnly)
         if !execution.isRead { execution.scripting.orders.scriptBegins(execution.clusterVersion) }
         execution.origin.scriptBegins()
     }
@@ -271,7 +276,7 @@ final class ScriptEngine {
                 return
             }
             willReply()
-            finish(progress)
+            if host.needsLog { wasAbandoned = true } else { finish(progress) }
             return end(execution)
         }
     }
@@ -298,6 +303,11 @@ final class ScriptEngine {
 
     /// The name of the running function, or the hash of the running script.
     var nameAtWork: [UInt8]? { isRunning ? label : nil }
+
+    func takeAbandonedRun() -> Bool {
+        defer { wasAbandoned = false }
+        return wasAbandoned
+    }
 
     /// Abandons the current run.
     func drop() {

@@ -12,6 +12,9 @@ final class ScriptHost {
     private(set) var version = RESPVersion.two
     /// Whether the script may only read.
     private var isReadOnly = false
+    /// Whether the script runs as a read although it may write, and whether it has then tried to write.
+    private var isTentative: Bool = false
+    private(set) var needsLog: Bool = false
     private(set) var isRunning = false
     /// Whether the running script has executed a command with the flag `write`. PUBLISH doesn't have that flag.
     private(set) var hasWritten = false
@@ -53,12 +56,14 @@ final class ScriptHost {
         registeredNames = []
     }
 
-    func begin(isReadOnly: Bool) {
+    func begin(isReadOnly: Bool, isTentative: Bool) {
         check(!isRunning, "one script runs at a time")
         isRunning = true
         hasWritten = false
         version = .two
         self.isReadOnly = isReadOnly
+        self.isTentative = isTentative
+        needsLog = false
     }
 
     func end() {
@@ -141,6 +146,8 @@ final class ScriptHost {
             try call.charge(30 + host.words.count / 32)
             host.commandCost = 0
             if let rejection = host.execute(host.execution) {
+                // A limit ends the run even inside `pcall`.
+                if host.needsLog { throw .limit(.instructions) }
                 answer = try error(rejection, heap)
             } else {
                 let reply = host.reply.view
@@ -202,12 +209,12 @@ final class ScriptHost {
             return "ERR This Redis command is not allowed from script"
         }
         if command.body != nil {
-            if command.isNodeSpecific && !execution.isRead { return Execution.nodeSpecificError }
+            if command.isNodeSpecific && !execution.isRead { return nodeSpecificError }
             known.note(arguments[0], command)
             return execute(command, execution)
         }
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return ScriptHost.onlyReads }
+        if isReadOnly && (command.flags.contains(.write) || command.flags.contains(.mayReplicate)) { return rejectWrite() }
         switch command.kind {
         case .select: return select(writer)
         case .ping where arguments.count > 2 && execution.clusterVersion >= .third:
@@ -221,7 +228,7 @@ final class ScriptHost {
             writer.ok()
         default:
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
-                return Execution.nodeSpecificError
+                return nodeSpecificError
             }
             // INFO takes about as long as this.
             commandCost = 50_000
@@ -231,7 +238,7 @@ final class ScriptHost {
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksRights, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if isReadOnly && isRefusedInReadOnlyScript(command) { return ScriptHost.onlyReads }
+        if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite() }
         if !execution.admits(command, arguments.views, inScriptThatWrote: hasWritten, writers.two) { return nil }
         if command.flags.contains(.write) { hasWritten = true }
         let database = execution.database
@@ -269,10 +276,12 @@ final class ScriptHost {
         if execution.scripting.meter.isTurnLong?() == true { execution.scripting.slice = 0 }
     }
 
-    /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE.
+    /// From cluster version 3 on the command's flags decide, as in Redis. That also refuses PFCOUNT, and SORT without STORE,
+    /// unless the script didn't ask to be read-only.
     private func isRefusedInReadOnlyScript(_ command: Command) -> Bool {
         command.scope(of: arguments) == .write
-            || execution.clusterVersion >= .third && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
+            || !isTentative && execution.clusterVersion >= .third
+                && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
 
     /// WAIT. Replication progress is local to each node, but all nodes must get the same reply. So it replies as if it had timed
@@ -285,7 +294,20 @@ final class ScriptHost {
         return nil
     }
 
-    private static let onlyReads: StaticString = "ERR Write commands are not allowed from read-only scripts."
+    private func rejectWrite() -> StaticString {
+        needsLog = isTentative
+        return "ERR Write commands are not allowed from read-only scripts."
+    }
+
+    /// The error for a node-specific command that the running script can't call.
+    private var nodeSpecificError: StaticString {
+        if execution.clusterVersion < .fifth { return Execution.nodeSpecificError }
+        if execution.isRead { return "ERR This Redis command is not allowed from script" }
+        return """
+            ERR each node has its own answer to this command, so only a read-only script can call it: use EVAL_RO, EVALSHA_RO or \
+            the no-writes flag, outside MULTI and KV.ONCE
+            """
+    }
 
     private func select(_ writer: ReplyWriter) -> StaticString? {
         guard let number = parseInteger(arguments[1]) else { return "ERR value is not an integer or out of range" }

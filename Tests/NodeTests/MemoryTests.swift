@@ -202,7 +202,8 @@ import Testing
         #expect(ask("OBJECT FREQ k") == ":8\r\n")
         #expect(ask("OBJECT IDLETIME k").hasPrefix("-ERR An LFU maxmemory policy is selected"))
         #expect(
-            ask("EVAL \"return redis.call('OBJECT', 'FREQ', 'k')\" 0").hasPrefix("-ERR"), "the frequency differs between nodes")
+            ask("EVAL \"redis.call('DEL', 'x') return redis.call('OBJECT', 'FREQ', 'k')\" 0").hasPrefix("-ERR"),
+            "the frequency differs between nodes")
     }
 
     @Test func theMemoryLimitOfAQuorumApplies() {

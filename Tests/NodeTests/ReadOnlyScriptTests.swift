@@ -56,7 +56,7 @@ import Testing
         let script =
             "\"return {redis.call('memory', 'usage', 'k') > 0, redis.call('info', 'coracle'):match('raft_role:(%a+)')}\" 0"
         #expect(ask("SET k v", "EVAL_RO \(script)", "DEL k") == "+OK\r\n*2\r\n:1\r\n$8\r\nfollower\r\n:1\r\n")
-        #expect(ask("EVAL \(script)").contains("its own answer"))
+        #expect(ask("MULTI", "EVAL \(script)", "EXEC").contains("its own answer"))
         #expect(ask("EVAL_RO \"return redis.call('slowlog', 'reset')\" 0").hasPrefix("-ERR"))
         let caller = "\"return type(redis.pcall(unpack(ARGV)))\" 0"
         for command in follower.node?.components.replica.table.commands ?? [] {
@@ -65,6 +65,30 @@ import Testing
                 #expect(cluster.ask("EVAL_RO \(caller) \(words)", leader, milliseconds: 3).hasPrefix("$"), "\(words)")
             }
         }
+    }
+
+    @Test func aPlainScriptThatOnlyReadsCanCallLocalCommands() throws {
+        let source = "\"return {redis.call('MEMORY', 'USAGE', 'k') > 0, redis.call('INFO'):match('raft_role:(%a+)')}\""
+        let reply: String = "*2\r\n:1\r\n$8\r\nfollower\r\n"
+        #expect(ask("SET k v", "EVAL \(source) 0", "APPEND k w") == "+OK\r\n\(reply):2\r\n")
+        let hash = try #require(ask("SCRIPT LOAD \(source)").split(separator: "\r\n").last)
+        #expect(ask("EVALSHA \(hash) 0", "EVALSHA \(hash) 0") == reply + reply)
+        #expect(
+            ask("EVAL \"redis.call('info') return {#redis.call('sort', 'l'), redis.call('pfcount', 'h')}\" 0")
+                == "*2\r\n:0\r\n:0\r\n")
+        #expect(leader.node?.machine.scriptsBegun == 0)
+    }
+
+    /// With 5,000 iterations, the attempt as a read is suspended before it reaches the write.
+    @Test(arguments: [0, 5_000]) func aPlainScriptThatWritesAfterAllGoesThroughTheLogOnce(iterations: Int) {
+        let body: String = "if ARGV[1] then redis.call('info') end redis.log(redis.LOG_WARNING, 'attempt')"
+        let script: String = "EVAL \"\(body) for i = 1, \(iterations) do end return {pcall(redis.call, 'incr', 'n')}\" 0"
+        #expect(
+            ask("GET n", script, "GET n", script, "INCR n") == "$-1\r\n*2\r\n:1\r\n:1\r\n$1\r\n1\r\n*2\r\n:1\r\n:2\r\n:3\r\n")
+        #expect(leader.node?.machine.scriptsBegun == 2 && follower.node?.machine.scriptsBegun == 4)
+        #expect(follower.lines.count { $0.contains("script log: attempt") } == 2)
+        let refused: String = ask(script + " info", "GET n")
+        #expect(refused.contains("use EVAL_RO") && refused.hasSuffix("$1\r\n3\r\n"))
     }
 
     @Test func aLaggingNodeReclassifiesAScriptAfterCatchingUp() {

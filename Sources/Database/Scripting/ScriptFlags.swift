@@ -9,6 +9,8 @@ package struct ScriptFlags: OptionSet {
     package static let noWrites = ScriptFlags(rawValue: 1)
     /// The script runs even if the data exceeds `maxmemory` or the disks are nearly full.
     static let allowOOM = ScriptFlags(rawValue: 2)
+    /// Never declared: the script has no shebang, and its source calls a node-specific command (`ScriptCallFinder`).
+    package static let inspectsNode = ScriptFlags(rawValue: 128)
 
     /// The names, in the order that FUNCTION LIST shows. Those about stale data and slots have no effect: no node serves stale
     /// data, and each has all slots.

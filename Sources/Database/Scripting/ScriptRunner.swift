@@ -7,7 +7,7 @@ package protocol ScriptRunner: AnyObject {
     func compiles(_ hash: [UInt8], _ source: ByteView, _ reply: ReplyWriter) -> Bool
     /// Releases a compiled script.
     func forget(_ hash: [UInt8])
-    /// The declared flags of a script, if EVALSHA has already found it by these digits.
+    /// The routing flags of a script (`ScriptCallFinder`), if EVALSHA has already found it by these digits.
     func flags(ofCalled digits: ByteView) -> ScriptFlags?
     /// The declared flags of a function; nil if it does not exist.
     func flags(ofFunction name: ByteView) -> ScriptFlags?
@@ -34,6 +34,8 @@ package protocol ScriptRunner: AnyObject {
     func endForUser(_ execution: Execution, _ willReply: () -> Void)
     /// Discards the suspended script without a reply.
     func drop()
+    /// Whether the last script ran as a read and stopped at a write, without a reply. Returns true only once.
+    func takeAbandonedRun() -> Bool
 
     /// The number of scripts and functions started.
     var runCount: UInt64 { get }

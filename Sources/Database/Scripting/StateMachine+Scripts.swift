@@ -18,9 +18,18 @@ extension StateMachine {
     }
 
     /// Whether a command that `runsScript` is known to need the log. For an unknown script, `route` decides once the state is
-    /// current.
+    /// current. A script that inspects the node would fail in the log, so it is tried as a read first.
     package func scriptMayWrite(_ command: Command, _ arguments: Arguments) -> Bool {
-        flags(command, arguments)?.contains(.noWrites) == false
+        flags(command, arguments)?.isDisjoint(with: clusterVersion >= .fifth ? [.noWrites, .inspectsNode] : .noWrites) == true
+    }
+
+    /// Whether the script that has just run as a read stopped at its first write, without a reply. It must then go through the log.
+    /// Discards what the attempt has caused.
+    package func takeAbandonedScript() -> Bool {
+        guard execution.scriptRunner?.takeAbandonedRun() == true else { return false }
+        execution.events.removeAll()
+        execution.deliveries.removeAll()
+        return true
     }
 
     /// Where a script runs after it has waited for a read index.
@@ -52,7 +61,7 @@ extension StateMachine {
         command.kind == .eval ? SHA1.hash(arguments[1]) : command.kind == .evalSHA ? SHA1.hash(digits: arguments[1]) : nil
     }
 
-    /// The declared flags of the command's script or function; nil if it is unknown.
+    /// The routing flags of the command's script or function; nil if it is unknown.
     private func flags(_ command: Command, _ arguments: Arguments) -> ScriptFlags? {
         if command.flags.contains(.readonly) { return .noWrites }
         let word = arguments[1]
@@ -68,7 +77,7 @@ extension StateMachine {
 
     private func flags(of source: ByteView) -> ScriptFlags {
         var header = ScriptHeader()
-        return ScriptHeader.read(source, into: &header) == nil ? header.flags : []
+        return ScriptHeader.read(source, into: &header) == nil ? ScriptCallFinder.routingFlags(of: source, header, table) : []
     }
 
     /// `Notice.scriptOffered`: caches a source as EVAL does, if it compiles.

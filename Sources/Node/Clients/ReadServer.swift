@@ -206,6 +206,7 @@ final class ReadServer: NodeComponent {
         _ machine: StateMachine
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
+        if command.runsScript && machine.takeAbandonedScript() { return proposeScript(command, connection, database: database) }
         if connection.tracking != nil { tracker.noteFinished(command, arguments, by: connection) }
         if !machine.execution.events.isEmpty { proposeMisses(database: database) }
         if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
@@ -356,15 +357,20 @@ final class ReadServer: NodeComponent {
         case .read, .readWhenKept:
             local.serveScripts(of: machine, for: connection)
             return true
-        case .log where replica.isRefusingCommands: refuseNext(connection, replica.refusal)
-        case .log where space.refused == .all || space.refused == .growing && machine.scriptMayGrow(command, arguments):
-            refuseNext(connection, space.error)
-        case .log:
-            writes.propose(.command, arguments, for: connection, database: database)
-            connection.readsInFlight -= 1
-            holdReads(of: connection)
+        case .log: proposeScript(command, connection, database: database)
         }
         return false
+    }
+
+    /// Sends the script in `arguments`, which was taken as a read, through the log.
+    private func proposeScript(_ command: Command, _ connection: ClientConnection, database: Int) {
+        if replica.isRefusingCommands { return refuseNext(connection, replica.refusal) }
+        if space.refused == .all || space.refused == .growing && replica.machine.scriptMayGrow(command, arguments) {
+            return refuseNext(connection, space.error)
+        }
+        writes.propose(.command, arguments, for: connection, database: database)
+        connection.readsInFlight -= 1
+        holdReads(of: connection)
     }
 
     private func suspend(_ connection: ClientConnection, _ command: Command, database: Int, of batch: ReadQueue.Batch) {
@@ -400,7 +406,7 @@ final class ReadServer: NodeComponent {
         if clients[read.connection.id] === read.connection {
             arguments.replace(with: read.words)
             finish(read.connection, read.command, database: read.database, since: read.since, from: start, machine)
-        } else {
+        } else if !machine.takeAbandonedScript() {
             machine.execution.events.removeAll()
             machine.execution.deliveries.removeAll()
         }

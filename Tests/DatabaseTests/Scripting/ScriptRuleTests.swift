@@ -73,6 +73,23 @@ import Testing
         #expect(machine.run(["EVAL", "redis.set_repl(4)", "0"]).contains("Invalid replication flags"))
     }
 
+    @Test(arguments: ["'info'", "'memory', 'usage', 'k'"]) func theErrorForANodeSpecificCommandNamesTheRemedy(words: String) {
+        let command: [String] = ["EVAL", "return redis.pcall(\(words))", "0"]
+        #expect(TestMachine(version: .fourth).run(command) == "-\(Execution.nodeSpecificError)\r\n")
+        #expect(TestMachine().run(command).contains("use EVAL_RO, EVALSHA_RO or the no-writes flag"))
+    }
+
+    @Test(arguments: [
+        ("redis.call('INFO')", true), ("redis.pcall( \"memory\",\n\"usage\", k)", true), ("rcall('object','idletime',k)", true),
+        ("redis.call('get', k) redis.call('command')", true), ("redis.call('object', 'encoding', k)", false),
+        ("redis.call('hget', k, 'info')", false), ("redis.call('cluster', 'keyslot', k)", false), ("redis.call('ping')", false),
+        ("redis.call('xinfo', what)", false), ("redis.call('config', 'get', 'x')", false), ("log('info')", false), ("(", false),
+        ("redis.call(", false), ("redis.call('", false), ("redis.call('info", false), ("redis.call('memory'", false),
+    ]) func callsOfNodeSpecificCommandsAreFoundInTheSource(source: String, isFound: Bool) {
+        let flags: ScriptFlags = Array(source.utf8).withView { ScriptCallFinder.routingFlags(of: $0, ScriptHeader(), .standard) }
+        #expect(flags == (isFound ? .inspectsNode : []))
+    }
+
     @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
         let (unset, set) = (TestMachine(version: .second), TestMachine(version: .second))
         set.run("KV.SET-PARAMETER script-max-instructions 50000")

@@ -1,0 +1,44 @@
+import Base
+
+/// Searches a script's source for calls of node-specific commands, such as `redis.call('MEMORY', 'USAGE', key)`.
+///
+/// The result only selects the route that a node tries first, so it may be wrong in either direction: a script that writes goes
+/// through the log after all, and a script with a computed command name gets an error there.
+package enum ScriptCallFinder {
+    /// The flags that select a script's route: the declared ones, or `inspectsNode`.
+    package static func routingFlags(of source: ByteView, _ header: ScriptHeader, _ table: CommandTable) -> ScriptFlags {
+        if header.byteCount > 0 { return header.flags }
+        var offset: Int = 0
+        while let found = source.firstIndex(of: UInt8(ascii: "("), from: offset) {
+            offset = found + 1
+            guard found >= 4, source.slice(found - 4, 4).equalsIgnoringCase("call"), let name = literal(source, &offset),
+                let outer = table.find(name)
+            else { continue }
+            let inner: Command? = outer.isContainer ? literal(source, &offset).flatMap { table.find($0, in: outer) } : nil
+            if isNodeSpecific(inner ?? outer) { return .inspectsNode }
+        }
+        return []
+    }
+
+    /// Reads the quoted name that follows any white space and commas.
+    private static func literal(_ source: ByteView, _ offset: inout Int) -> ByteView? {
+        var start: Int = offset
+        while start < source.count, source[start] <= 0x20 || source[start] == UInt8(ascii: ",") { start += 1 }
+        guard start < source.count, source[start] == UInt8(ascii: "'") || source[start] == UInt8(ascii: "\"") else { return nil }
+        let rest: ByteView = source.slice(start + 1, min(32, source.count - start - 1))
+        guard let count = rest.firstIndex(of: source[start]) else { return nil }
+        offset = start + count + 2
+        return rest.slice(0, count)
+    }
+
+    private static func isNodeSpecific(_ command: Command) -> Bool {
+        if command.flags.contains(.noScript) { return false }
+        if command.body != nil { return command.isNodeSpecific }
+        switch command.kind {
+        // `ScriptHost` answers these in the same way on every node.
+        case .select, .ping, .echo, .wait, .keySlot, .clusterConnectionMode: return false
+        // A container with a computed subcommand is more likely XINFO or OBJECT ENCODING than anything node-specific.
+        default: return !command.isContainer || command.kind == .command
+        }
+    }
+}
