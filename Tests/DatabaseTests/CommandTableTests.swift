@@ -80,6 +80,9 @@ import Testing
                 ("COMMAND GETKEYS SORT a BY store GET store LIMIT store 1", "*1|$1|a"),
                 ("COMMAND GETKEYS SORT a STORE b store c STORE", "*2|$1|a|$1|c"),
                 ("COMMAND GETKEYSANDFLAGS SORT a ASC store b", "*2|*2|$1|a|*2|+RO|+access|*2|$1|b|*2|+OW|+update"),
+                ("COMMAND GETKEYS MIGRATE h 1 a 0 5 COPY", "*1|$1|a"),
+                ("COMMAND GETKEYS MIGRATE h 1 \"\" 0 5 AUTH keys KEYS a keys", "*2|$1|a|$4|keys"),
+                ("COMMAND GETKEYSANDFLAGS MIGRATE h 1 a 0 5", "*1|*2|$1|a|*3|+RW|+access|+delete"),
                 ("COMMAND GETKEYS SORT_RO a BY b", "*1|$1|a"),
                 ("COMMAND GETKEYS ZDIFFSTORE a 0 b", "-ERR Invalid arguments specified for command"),
                 ("COMMAND GETKEYS OBJECT ENCODING k", "*1|$1|k"),
@@ -98,7 +101,9 @@ import Testing
                     """
                 ),
             ])
-        for command in ["sort", "sort_ro"] { #expect(machine.run("COMMAND INFO \(command)").contains("+movablekeys\r\n")) }
+        for command in ["sort", "sort_ro", "migrate"] {
+            #expect(machine.run("COMMAND INFO \(command)").contains("+movablekeys\r\n"))
+        }
         #expect(machine.run("COMMAND INFO sort_ro").contains("$7\r\nunknown\r\n$4\r\nspec\r\n*0\r\n"))
         #expect(machine.run("COMMAND LIST").contains("$15\r\nobject|idletime\r\n"))
         machine.version = .three

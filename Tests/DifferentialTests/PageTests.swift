@@ -43,6 +43,7 @@ import Testing
 
     @Test func commandsListedAsAbsentAreNotImplemented() {
         for name in AbsentCommands.all.flatMap(\.names) {
+            #expect(UnsupportedNames.contains(Array(name.utf8)), "ACL rules may name \(name)")
             let words = name.split(separator: "|").map { Array($0.utf8) }
             guard let command = words[0].withView({ CommandTable.standard.find($0) }) else { continue }
             #expect(words.count == 2, "\(name) is implemented: remove it from the list")

@@ -47,6 +47,16 @@ private struct Client {
         return (cluster, leader)
     }
 
+    @Test func getKeysInSlotListsOnlyReadableKeys() throws {
+        let (cluster, leader) = try start()
+        let admin = Client(cluster, leader)
+        admin("MSET a{x} 1 b{x} 1 c{x} 1 d{x} 1; ACL SETUSER u on >p +@all ~b* %W~c* (+get ~d*)", milliseconds: 20)
+        // 16287 is the slot of `x`.
+        #expect(admin("CLUSTER GETKEYSINSLOT 16287 9").hasPrefix("*4"))
+        let user = Client(cluster, leader + 1, as: "u p")
+        for count in [1, 9] { #expect(user("CLUSTER GETKEYSINSLOT 16287 \(count)") == "*1 $4 b{x}") }
+    }
+
     private func expectOneState(_ cluster: MiniCluster) {
         cluster.run(milliseconds: 120)
         let digests = cluster.machines.compactMap { $0.node?.machine.digest() }

@@ -66,7 +66,8 @@ enum AccessCommands {
     private static func setUser(_ execution: Execution) {
         let arguments = execution.arguments
         let (name, words) = (arguments[2].array, (3..<arguments.count).map { arguments[$0].array })
-        let context = Rules.Context(table: execution.table, grantsChannels: execution.access.parameters.grantsChannels)
+        let context = Rules.Context(
+            table: execution.table, grantsChannels: execution.access.parameters.grantsChannels, version: execution.clusterVersion)
         var rules = execution.access.users[name: name]?.rules ?? UserRules(context)
         do throws(AccessError) {
             try Rules.checkName(name)

@@ -24,7 +24,8 @@ enum RedisClusterCommands {
                     body: .read(countKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
                     "getkeysinslot", "slot:i count:i", arity: 4, [.stale], group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N keys of the database", summary: "Lists keys in a hash slot.",
+                    complexity: "O(N) for N keys of the database",
+                    summary: "Lists the keys in a hash slot that the user may read.",
                     tips: ["nondeterministic_output"], version: .third,
                     body: .read(getKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
@@ -89,6 +90,8 @@ enum RedisClusterCommands {
         var count = 0
         if most > 0 {
             forEachKey(execution, in: slot) { key in
+                // Unlike KEYS and SCAN, this command is in no category that a restricted user is usually denied.
+                if execution.clusterVersion >= .fifth && !execution.mayList(key) { return true }
                 execution.reply.bulk(key)
                 count += 1
                 return count < most

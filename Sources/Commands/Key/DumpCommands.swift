@@ -15,7 +15,13 @@ enum DumpCommands {
             "migrate",
             "host port:i key:k destination-db:i timeout:i [COPY] [REPLACE] [AUTH password] [AUTH2 "
                 + "(username password)] [KEYS key:k...]",
-            arity: -6, [], [.keyspace, .dangerous], group: .generic, since: "2.6.0", complexity: "O(1)",
+            arity: -6, [], [.keyspace, .dangerous],
+            keys: [
+                .key(3, [.readWrite, .access, .delete]),
+                KeySpecification(
+                    [.readWrite, .access, .delete, .incomplete], begin: .keyword("KEYS", from: -2),
+                    find: .range(last: -1, step: 1, limit: 0)),
+            ], group: .generic, since: "2.6.0", complexity: "O(1)",
             summary: "Not supported: a node connects only to the nodes of its own cluster.", access: .migrate),
         CommandDefinition(
             "restore", "key:k ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]",

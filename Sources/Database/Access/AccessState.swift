@@ -64,7 +64,7 @@ extension StateMachine {
         if areFirst && users.wereSet { return }
         if !areFirst && execution.refuses(load, arguments, .toplevel, reply) { return }
         do {
-            let loaded = try Users(text: arguments[1], path: "users", table: table)
+            let loaded = try Users(text: arguments[1], path: "users", table: table, version: clusterVersion)
             for user in users.all where user.id != 0 { execution.removeUser(user.name) }
             for user in loaded.all { execution.keep(execution.user(user.name, with: user.rules)) }
             reply.ok()

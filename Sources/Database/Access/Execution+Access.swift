@@ -57,6 +57,12 @@ extension Execution {
         return true
     }
 
+    /// For a command that lists keys without naming them: whether the user may read a key with the running command.
+    package func mayList(_ key: ByteView) -> Bool {
+        if !checksRights { return true }
+        return access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.allows(reading: key) } ?? false
+    }
+
     /// Adds the user to a KV.ONCE command digest, so that no user gets another user's reply.
     func appendUser(to digest: inout Digest) {
         if item.user == 0 { return }

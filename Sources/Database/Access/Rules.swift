@@ -28,9 +28,12 @@ package enum Rules {
         let table: CommandTable
         /// `acl-pubsub-default` is `allchannels`.
         var grantsChannels: Bool
+        /// Whether rules may use `UnsupportedNames`. False for log entries before cluster version 5.
+        let allowsUnsupportedNames: Bool
 
-        package init(table: CommandTable, grantsChannels: Bool = false) {
+        package init(table: CommandTable, grantsChannels: Bool = false, version: ClusterVersion = .newest) {
             (self.table, self.grantsChannels) = (table, grantsChannels)
+            allowsUnsupportedNames = version >= .fifth
         }
     }
 

@@ -15,6 +15,8 @@ package struct Selector: Sendable {
             /// With its subcommands.
             case command(Command)
             case firstArgument(Command, [UInt8])
+            /// One of `UnsupportedNames`. The rule is only stored and shown.
+            case unsupported
         }
 
         let allows: Bool
@@ -40,7 +42,7 @@ package struct Selector: Sendable {
 
     // MARK: rules
 
-    mutating func apply(_ rule: [UInt8], _ table: CommandTable) throws(RuleError) {
+    mutating func apply(_ rule: [UInt8], _ context: Rules.Context) throws(RuleError) {
         guard let sign = rule.first, !rule.contains(where: Rules.isSeparator) else { throw .syntax }
         let rest = Array(rule.dropFirst())
         switch (rule.keyword, Unicode.Scalar(sign)) {
@@ -64,7 +66,7 @@ package struct Selector: Sendable {
             if !isKnown { channels?.append(rest) }
         case (_, "+"), (_, "-"):
             let (name, allows) = (rest.map(lowercased), sign == UInt8(ascii: "+"))
-            let subject = try Selector.subject(name, allows: allows, table)
+            let subject = try Selector.subject(name, allows: allows, in: context)
             let within = name + [UInt8(ascii: "|")]
             commands.removeAll { $0.name == name || $0.name.starts(with: within) }
             commands.append(CommandRule(allows: allows, name: name, subject: subject))
@@ -81,6 +83,15 @@ package struct Selector: Sendable {
         if writes { known[place].writes = true }
         // This is written as `~*`, and a pattern after `~*` could not be parsed again.
         keys = pattern == Selector.star && known[place].reads && known[place].writes ? nil : known
+    }
+
+    private static func subject(_ name: [UInt8], allows: Bool, in context: Rules.Context) throws(RuleError) -> CommandRule.Subject
+    {
+        guard context.allowsUnsupportedNames, UnsupportedNames.contains(name) else {
+            return try subject(name, allows: allows, context.table)
+        }
+        // If a later cluster version adds the command, the rule must apply to it whether or not this node has reloaded its users since.
+        return (try? subject(name, allows: allows, context.table.all)) ?? .unsupported
     }
 
     private static func subject(_ name: [UInt8], allows: Bool, _ table: CommandTable) throws(RuleError) -> CommandRule.Subject {
@@ -114,6 +125,7 @@ package struct Selector: Sendable {
             case .command(let command): set([command] + command.subcommands, rule.allows)
             case .firstArgument(let command, let word):
                 for one in [command] + command.subcommands { firstArguments[one.index, default: []].append(word) }
+            case .unsupported: break
             }
         }
     }
@@ -151,6 +163,10 @@ package struct Selector: Sendable {
     var readsAllKeys: Bool { keys?.contains { $0.reads && $0.pattern == Selector.star } ?? true }
 
     func allows(_ command: Command) -> Bool { allowed[command.index] || command.flags.contains(.noAuth) }
+
+    func allows(reading key: ByteView) -> Bool {
+        keys?.contains { $0.reads && $0.pattern.withView { globMatch($0, key) } } ?? true
+    }
 
     /// A channel pattern is allowed only by an identical pattern.
     func allows(channel: ByteView, isPattern: Bool) -> Bool {

@@ -43,10 +43,10 @@ package struct UserRules: Sendable {
             for word in rule.dropFirst().dropLast().split(separator: 0x20) {
                 // In an ACL file, this word would close the selector.
                 if word.last == UInt8(ascii: ")") { throw .syntax }
-                try selector.apply(Array(word), context.table)
+                try selector.apply(Array(word), context)
             }
             selectors.append(selector)
-        default: try selectors[0].apply(rule, context.table)
+        default: try selectors[0].apply(rule, context)
         }
         if passwords.count > UserRules.countMax || selectors.count > UserRules.countMax + 1 { throw .tooMany }
     }

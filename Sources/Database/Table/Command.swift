@@ -126,6 +126,8 @@ package final class Command: Sendable {
 
     /// The indexes and access flags of the keys in a command's arguments; nil if the arguments are invalid.
     package func keys(in arguments: Arguments) -> [(index: Int, flags: KeyFlags)]? {
+        // With KEYS, MIGRATE's first key argument is only a placeholder.
+        if access == .migrate { return guardedKeys(in: arguments).map { ($0.index, $0.flags.union(.readWrite)) } }
         var indexes: [(index: Int, flags: KeyFlags)] = []
         for specification in definition.keys {
             if !specification.appendKeys(of: arguments, to: &indexes) { return nil }
