@@ -6,7 +6,9 @@ enum ParameterTable {
     private typealias Parameter = ServerConfiguration.Parameter
     private typealias Kind = ServerConfiguration.Kind
 
-    static var all: [ServerConfiguration.Parameter] { limits + encodings + persistence + memory + behaviour + process }
+    static var all: [ServerConfiguration.Parameter] {
+        limits + encodings + persistence + memory + replication + behaviour + process
+    }
 
     private static func parameter(
         _ name: String, _ kind: Kind, _ value: String, replicated: Bool = false, alias: String? = nil
@@ -58,6 +60,7 @@ enum ParameterTable {
             parameter("auto-aof-rewrite-percentage", anyCount, "100"),
             parameter("auto-aof-rewrite-min-size", .memory(0...Int64.max), String(64 << 20)),
             parameter("aof-use-rdb-preamble", .boolean, "yes"),
+            parameter("aof-rewrite-incremental-fsync", .boolean, "yes"),
             parameter("aof-timestamp-enabled", .boolean, "no"),
             parameter("rdbcompression", .boolean, "yes"),
             parameter("rdbchecksum", .boolean, "yes"),
@@ -82,11 +85,29 @@ enum ParameterTable {
             parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
             parameter("active-expire-effort", .integer(1...10), "1"),
             parameter("activedefrag", .choice(["no"]), "no"),
+            parameter("active-defrag-cycle-min", .integer(1...99), "1"),
+            parameter("active-defrag-cycle-max", .integer(1...99), "25"),
+            parameter("active-defrag-ignore-bytes", .memory(1...Int64.max), String(100 << 20)),
+            parameter("active-defrag-max-scan-fields", .integer(1...Int64.max), "1000"),
+            parameter("active-defrag-threshold-lower", .integer(0...1000), "10"),
+            parameter("active-defrag-threshold-upper", .integer(0...1000), "100"),
+            parameter("jemalloc-bg-thread", .boolean, "no"),
             parameter("lazyfree-lazy-eviction", .boolean, "no"),
             parameter("lazyfree-lazy-expire", .boolean, "no"),
             parameter("lazyfree-lazy-server-del", .boolean, "no"),
             parameter("lazyfree-lazy-user-del", .boolean, "no"),
             parameter("lazyfree-lazy-user-flush", .boolean, "no"),
+        ]
+    }
+
+    private static var replication: [Parameter] {
+        [
+            parameter("repl-backlog-size", .memory(1...Int64.max), String(1 << 20)),
+            parameter("repl-backlog-ttl", .integer(0...Int64.max), "3600"),
+            parameter("repl-diskless-load", .choice(["disabled", "on-empty-db", "swapdb"]), "disabled"),
+            parameter("repl-diskless-sync", .boolean, "no"),
+            parameter("repl-diskless-sync-delay", anyCount, "5"),
+            parameter("repl-ping-replica-period", .integer(1...Int64(Int32.max)), "10", alias: "repl-ping-slave-period"),
         ]
     }
 

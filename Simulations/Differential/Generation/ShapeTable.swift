@@ -43,6 +43,7 @@ package enum ShapeTable {
             ("debug|digest", "Coracle has its own digest; cluster mode compares it between nodes"),
             ("debug|digest-value", "Coracle has its own digest"),
             ("debug|object", "returns implementation-specific addresses and sizes"),
+            ("debug|populate", "the peer has no DEBUG"),
             ("debug|protocol", "DEBUG is disabled on the peer; Redis's own suite tests it"),
             ("debug|set-active-expire", "affects only when memory is freed, not replies"),
             ("kv.set-parameter", "Redis does not have it; sequences use it to set the encoding limits"),

@@ -11,6 +11,12 @@ extension ServerCommands {
             traits: [.system],
             subcommands: [
                 CommandDefinition(
+                    "change-repl-id", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Has no effect, because Raft needs no replication ID.", version: .fifth),
+                CommandDefinition(
+                    "dict-resizing", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "7.4.0",
+                    complexity: "O(1)", summary: "Has no effect: hash tables always resize in bounded steps.", version: .fifth),
+                CommandDefinition(
                     "digest", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
                     complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.",
                     body: .read(debugDigest, reply: .replicated, work: .argumentsAndReply)),
@@ -20,34 +26,108 @@ extension ServerCommands {
                     complexity: "O(N) for N keys", summary: "Returns a digest of each given key's value.",
                     body: .read(debugDigestValue, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
+                    "error", "message", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
+                    complexity: "O(1)", summary: "Replies with the given error, for testing clients.", version: .fifth),
+                CommandDefinition(
                     "help", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
+                CommandDefinition(
+                    "loadaof", arity: 2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
+                    complexity: "O(N) for all data", summary: "An alias of `DEBUG RELOAD NOSAVE`.", version: .fifth),
+                CommandDefinition(
+                    "log", "message", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "4.0.0",
+                    complexity: "O(1)", summary: "Writes a line of up to 1,024 bytes to this node's log.", version: .fifth),
                 CommandDefinition(
                     "object", "key:k",
                     arity: -3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
                     complexity: "O(1)", summary: "Describes how a key's value is stored.",
                     body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
+                    "pause-cron", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "7.0.0",
+                    complexity: "O(1)", summary: "Has no effect: a node's periodic work can't be paused.", version: .fifth),
+                CommandDefinition(
+                    "populate", "count:i [prefix] [size:i]",
+                    arity: -3, [.write, .denyOOM, .admin, .noScript], group: .server, since: "3.0.0",
+                    complexity: "O(N) for N keys",
+                    summary: "Creates the string keys `prefix:0`, `prefix:1` and so on, unless they exist.", version: .fifth,
+                    body: .write(debugPopulate, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
                     "protocol", "type",
                     arity: 3, [.admin, .loading, .stale], group: .server, since: "3.0.0", complexity: "O(1)",
                     summary: "Returns a sample reply of the given RESP type, for testing clients.",
                     body: .read(debugProtocol, reply: .replicated, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "quicklist-packed-threshold", "size", arity: 3, [.admin, .noScript, .loading, .stale], group: .server,
+                    since: "7.0.0",
+                    complexity: "O(1)", summary: "Has no effect, because long list elements have only one encoding.",
+                    version: .fifth),
                 CommandDefinition(
                     "reload", "[option...]",
                     arity: -2, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0",
                     complexity: "O(N) for all data",
                     summary: "Reloads this node's state from disk and compares it with the state in memory."),
                 CommandDefinition(
+                    "replybuffer", "setting value", arity: 4, [.admin, .noScript, .loading, .stale], group: .server,
+                    since: "7.0.0",
+                    complexity: "O(1)", summary: "Has no effect, because reply buffers don't have Redis's resizing.",
+                    version: .fifth),
+                CommandDefinition(
                     "set-active-expire", "value:i",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "3.0.0",
                     complexity: "O(1)", summary: "Turns active expiry on or off for the whole cluster.",
                     body: .write(debugSetActiveExpire, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
+                    "set-disable-deny-scripts", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server,
+                    since: "7.0.0",
+                    complexity: "O(1)",
+                    summary: "Has no effect. Scripts can always call `DEBUG PROTOCOL`, and no other subcommand.", version: .fifth),
+                CommandDefinition(
                     "sleep", "seconds:d",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",
-                    summary: "Delays this connection for the given seconds. The node keeps running."),
+                    summary:
+                        "Delays this connection for the given seconds. The node keeps running. In a transaction, it delays EXEC."),
             ])
     ]
+
+    /// DEBUG POPULATE can't yield, so one call is bounded.
+    private static let populatedKeysMax: Int64 = 1_000_000
+    private static let populatedBytesMax: Int64 = 256 << 20
+
+    /// DEBUG POPULATE count [prefix] [size]: key `prefix:N` gets `value:N`, cut or padded with zeros to `size` bytes.
+    private static func debugPopulate(_ execution: Execution) {
+        let arguments = execution.arguments
+        if arguments.count > 5 { return CommandTable.subcommandSyntaxError(container: "DEBUG", arguments[1], execution.reply) }
+        guard let count = parseInteger(arguments[2]), let size = arguments.count > 4 ? parseInteger(arguments[4]) : 0, count >= 0,
+            size >= 0
+        else { return execution.reply.error("ERR value is out of range, must be positive") }
+        let prefix: ByteView = arguments.count > 3 ? arguments[3] : ByteView("key")
+        // The numbers and the default value add at most 20 bytes.
+        let bytesPerKey: Int64 = Int64(prefix.count) + min(size, populatedBytesMax) + 20
+        if count > populatedKeysMax || count * bytesPerKey > populatedBytesMax {
+            return execution.reply.error(
+                text: "ERR DEBUG POPULATE creates at most \(populatedKeysMax) keys and \(populatedBytesMax) bytes; "
+                    + "call it several times with different prefixes")
+        }
+        if !execution.reserve(Int(count) * (Int(bytesPerKey) + 2 * MemoryBudget.overheadBytes)) { return }
+        let (key, value) = (ByteBuffer(), ByteBuffer())
+        for number in 0..<count {
+            key.truncate(to: 0)
+            key.append(prefix)
+            key.append(":")
+            key.append(decimal: number)
+            if execution.lookupWrite(key.view) != nil { continue }
+            value.truncate(to: 0)
+            value.append("value:")
+            value.append(decimal: number)
+            if size > value.count {
+                value.append(zeros: Int(size) - value.count)
+            } else if size > 0 {
+                value.truncate(to: Int(size))
+            }
+            execution.setString(key.view, value.view)
+        }
+        execution.reply.ok()
+    }
 
     private static func debugObject(_ execution: Execution) {
         guard let entry = execution.peek(execution.arguments[2]) else { return execution.reply.error("ERR no such key") }

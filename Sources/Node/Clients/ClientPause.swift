@@ -12,6 +12,9 @@ final class ClientPause: NodeComponent {
     /// Connections whose next command waits for the end of the pause.
     private(set) var paused: [ConnectionID] = []
     private(set) var sleeping: [ConnectionID] = []
+    /// Connections whose EXEC waits, because the transaction contains DEBUG SLEEP.
+    private var delayed: [(id: ConnectionID, until: Instant)] = []
+    private static let sleepSecondsMax: Double = 3600
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder) {
         self.context = context
@@ -59,7 +62,40 @@ final class ClientPause: NodeComponent {
         sleeping.append(connection.id)
     }
 
+    /// The argument of DEBUG SLEEP; nil if it is invalid.
+    static func sleepDuration(_ arguments: Arguments) -> Nanoseconds? {
+        guard let seconds = parseDouble(arguments[2]), seconds >= 0, seconds <= sleepSecondsMax else { return nil }
+        return Nanoseconds(UInt64(seconds * 1e9))
+    }
+
+    /// Adds a queued DEBUG SLEEP to its transaction's delay. The state machine can't wait, so EXEC waits before it is proposed.
+    func queueSleep(_ arguments: Arguments, in transaction: QueuedTransaction) {
+        guard let duration = ClientPause.sleepDuration(arguments) else { return }
+        transaction.delay = Nanoseconds(
+            min(transaction.delay.rawValue + duration.rawValue, UInt64(ClientPause.sleepSecondsMax * 1e9)))
+    }
+
+    /// Whether EXEC must still wait for the transaction's delay, which starts at the first call.
+    func delaysExec(of transaction: QueuedTransaction, _ connection: ClientConnection) -> Bool {
+        if transaction.delay.rawValue == 0 || transaction.isFailed { return false }
+        if let until = transaction.delayedUntil { return context.now.instant < until }
+        let until: Instant = context.now.instant + transaction.delay
+        transaction.delayedUntil = until
+        delayed.append((connection.id, until))
+        return true
+    }
+
+    private func resumeDelayed() {
+        let now: Instant = context.now.instant
+        for one in delayed where one.until <= now && clients[one.id] != nil {
+            clients.resume(one.id)
+            context.isTurnWanted = true
+        }
+        delayed.removeAll { $0.until <= now || clients[$0.id] == nil }
+    }
+
     func prepareTurn() {
+        if !delayed.isEmpty { resumeDelayed() }
         if !sleeping.isEmpty { sleeping = sleeping.filter { !wakeIfDue($0) } }
         if pause == nil || isActive { return }
         pause = nil
@@ -87,6 +123,7 @@ final class ClientPause: NodeComponent {
     var deadline: Instant {
         var deadline: Instant = paused.isEmpty ? .never : pause?.until ?? .never
         for id in sleeping { if case .time(let until) = clients[id]?.waiting { deadline = min(deadline, until) } }
+        for one in delayed { deadline = min(deadline, one.until) }
         return deadline
     }
 }

@@ -116,7 +116,8 @@ final class ClientTable: NodeComponent {
     }
 
     private func countError(_ reply: ByteView) {
-        context.statistics.countError(reply.slice(1, (reply.firstIndex(of: 0x20) ?? reply.count) - 1).text)
+        let line: ByteView = reply.slice(1, (reply.firstIndex(of: 0x0D) ?? reply.count) - 1)
+        context.statistics.countError(line.slice(0, line.firstIndex(of: 0x20) ?? line.count).text)
     }
 
     /// Writes a reply that is known now. It is queued if earlier commands of the connection are in flight.

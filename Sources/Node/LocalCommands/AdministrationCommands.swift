@@ -15,7 +15,16 @@ struct AdministrationCommands: LocalCommandFamily {
         case .kvStatus: kvStatus()
         case .kvTransferLeader: kvTransferLeader()
         case .debugSleep: debugSleep()
-        case .debugReload: debugReload()
+        case .debugReload: debugReload(saves: true)
+        case .debugLoadAOF: debugReload(saves: false)
+        case .debugError: connection.writer.error(arguments[2])
+        case .debugLog:
+            context.log(.notice, "DEBUG LOG: \(arguments[2].slice(0, min(arguments[2].count, Self.logBytesMax)).text)")
+            connection.writer.ok()
+        // These tune internals of Redis that have no counterpart here. Test suites send them.
+        case .debugChangeReplicationID, .debugDictResizing, .debugPauseCron, .debugPackedThreshold, .debugReplyBuffer,
+            .debugDenyScripts:
+            connection.writer.ok()
         case .debugHelp: CommandHelp.reply("DEBUG", Self.debugHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
@@ -53,15 +62,17 @@ struct AdministrationCommands: LocalCommandFamily {
 
     // MARK: DEBUG
 
+    private static let logBytesMax: Int = 1024
+
     private func debugSleep() {
-        guard let seconds = parseDouble(arguments[2]), seconds >= 0, seconds <= 3600 else {
+        guard let duration = ClientPause.sleepDuration(arguments) else {
             return replyError("ERR DEBUG SLEEP takes 0 to 3600 seconds")
         }
-        pause.sleep(connection, until: context.now.instant + Nanoseconds(UInt64(seconds * 1e9)))
+        pause.sleep(connection, until: context.now.instant + duration)
     }
 
-    private func debugReload() {
-        var saves = true
+    private func debugReload(saves savesByDefault: Bool) {
+        var saves: Bool = savesByDefault
         for index in 2..<arguments.count {
             // The reloaded state is only compared with the live one, so NOFLUSH and MERGE have no effect.
             if arguments[index].equalsIgnoringCase("nosave") {
@@ -79,10 +90,16 @@ struct AdministrationCommands: LocalCommandFamily {
     private static let debugHelp = [
         "DIGEST", "    Return a digest of all keys and values.",
         "DIGEST-VALUE <key> [<key> ...]", "    Return a digest of each key's value.",
+        "ERROR <message>", "    Reply with the given error.",
+        "LOADAOF", "    The same as RELOAD NOSAVE.",
+        "LOG <message>", "    Write a line to this node's log.",
         "OBJECT <key>", "    Show how a value is stored.",
+        "POPULATE <count> [<prefix>] [<size>]", "    Create string keys named <prefix>:<number>, unless they exist.",
         "PROTOCOL <type>", "    Reply with a test value of the given RESP type.",
         "RELOAD", "    Read this node's log back from disk, replay it and compare the states.",
         "SET-ACTIVE-EXPIRE <0|1>", "    Turn active expiry off or on for the whole cluster.",
         "SLEEP <seconds>", "    Delay this connection (the node keeps running).",
+        "CHANGE-REPL-ID, DICT-RESIZING, PAUSE-CRON, QUICKLIST-PACKED-THRESHOLD, REPLYBUFFER, SET-DISABLE-DENY-SCRIPTS",
+        "    Accepted for Redis's test suites, without effect.",
     ]
 }

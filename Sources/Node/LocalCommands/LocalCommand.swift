@@ -39,6 +39,15 @@ enum LocalCommand: String, CaseIterable {
     case debugSleep = "debug|sleep"
     case debugReload = "debug|reload"
     case debugHelp = "debug|help"
+    case debugError = "debug|error"
+    case debugLoadAOF = "debug|loadaof"
+    case debugLog = "debug|log"
+    case debugChangeReplicationID = "debug|change-repl-id"
+    case debugDictResizing = "debug|dict-resizing"
+    case debugPauseCron = "debug|pause-cron"
+    case debugPackedThreshold = "debug|quicklist-packed-threshold"
+    case debugReplyBuffer = "debug|replybuffer"
+    case debugDenyScripts = "debug|set-disable-deny-scripts"
     case slowLogGet = "slowlog|get"
     case slowLogLength = "slowlog|len"
     case slowLogReset = "slowlog|reset"
@@ -109,7 +118,7 @@ enum LocalCommand: String, CaseIterable {
     /// Whether its reply comes in a later turn, which a transaction can't wait for.
     var repliesLater: Bool {
         switch self {
-        case .debugSleep, .debugReload, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
+        case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .aclLoad, .aclSave: true
         default: false
         }
     }

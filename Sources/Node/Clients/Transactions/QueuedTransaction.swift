@@ -19,6 +19,9 @@ final class QueuedTransaction {
     private(set) var onlyReads: Bool = true
     /// One of the commands may grow the data set.
     var mayGrow = false
+    /// The total of its DEBUG SLEEP commands, and when EXEC has waited that long (`ClientPause`).
+    var delay: Nanoseconds = Nanoseconds(0)
+    var delayedUntil: Instant?
     /// One of the commands may change the meaning of the connection's later commands (SELECT, HELLO, CLIENT).
     private(set) var changesConnection = false
     /// One of the commands is node-local, not counting SELECT.

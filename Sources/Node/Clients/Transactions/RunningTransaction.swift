@@ -59,6 +59,9 @@ final class RunningTransaction: TransactionHost {
         arguments.take(words.views, from: 0, count: words.count)
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
+        } else if context.traits.local(command) == .debugSleep && ClientPause.sleepDuration(arguments) != nil {
+            // EXEC has already waited.
+            connection.writer.ok()
         } else {
             local.run(command, arguments, for: connection, inTransaction: true)
         }
@@ -82,7 +85,13 @@ final class RunningTransaction: TransactionHost {
             tracker.noteFinished(command, words, by: connection, from: current.deliveryStart)
         }
         if clients.countIfError(connection, from: current.replyStart) { recorder.noteFailed(command.index) }
-        if let taken = current.taken { recorder.noteAnswered(command.index, words, connection, taken: taken) }
+        if var taken = current.taken {
+            // DEBUG SLEEP has waited before EXEC was taken.
+            if context.traits.local(command) == .debugSleep {
+                taken.nanoseconds -= min(taken.nanoseconds, ClientPause.sleepDuration(words)?.rawValue ?? 0)
+            }
+            recorder.noteAnswered(command.index, words, connection, taken: taken)
+        }
         state?.replyStart = connection.output.count
         state?.deliveryStart = replica.machine.execution.deliveries.list.count
     }

@@ -56,6 +56,7 @@ final class Transactions: NodeComponent {
         }
         if pause.holds(command, arguments) { return pause.wait(connection) }
         switch context.traits.local(command) {
+        case .exec where pause.delaysExec(of: transaction, connection): return .mustWait
         case .exec: return exec(command, arguments, transaction, connection)
         case .multi:
             connection.beginReply()
@@ -168,6 +169,7 @@ final class Transactions: NodeComponent {
             transaction.append(arguments, command, changesNoData: replica.machine.changesNoData(command, arguments))
             if command.scope == .local && context.traits.local(command) != .select { transaction.hasLocal = true }
             if space.mayGrow(command, arguments) { transaction.mayGrow = true }
+            if context.traits.local(command) == .debugSleep { pause.queueSleep(arguments, in: transaction) }
             subscribers.noteCommand(command, of: connection)
             queuedBytes += arguments.byteCount
         }
