@@ -5,7 +5,7 @@ import Testing
 
 /// From cluster version 5, cursors have at most 14 digits.
 @Suite struct ScanCursorTests {
-    private static let commands: [String] = ["SCAN", "HSCAN h", "SSCAN s", "ZSCAN z"]
+    static let commands: [String] = ["SCAN", "HSCAN h", "SSCAN s", "ZSCAN z"]
 
     /// 600 keys, of which three are collections of 600 members.
     private func filled(version: ClusterVersion) -> TestMachine {

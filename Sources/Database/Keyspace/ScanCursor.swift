@@ -9,7 +9,8 @@ import Base
 enum ScanCursor {
     static let stepBits: UInt64 = 20
     static let positionStep: UInt64 = 1 << stepBits
-    static let shortRange: Range<UInt64> = 90_000_000_000_000..<90_000_000_000_000 + (1 << (48 - stepBits))
+    private static let shortBase: UInt64 = 90_000_000_000_000
+    static let shortRange: Range<UInt64> = shortBase..<shortBase + Keyspace.positionEnd / positionStep
 }
 
 extension Execution {
