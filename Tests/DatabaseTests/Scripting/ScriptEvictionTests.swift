@@ -10,14 +10,15 @@ import Testing
     }
 
     /// The scripts 0 to 3 in the order in which they are evicted, after 0 and 2 were used again.
-    @Test(arguments: [(ClusterVersion.fourth, [0, 1, 2, 3]), (.fifth, [1, 3, 2, 0])], [false, true])
-    func evictionOrder(row: (version: ClusterVersion, order: [Int]), reloads: Bool) throws {
-        let clients = ClientsMachine(version: row.version)
+    @Test(arguments: [ClusterVersion.fourth, .fifth], [false, true])
+    func evictionOrder(version: ClusterVersion, reloads: Bool) throws {
+        let order: [Int] = version == .fourth ? [0, 1, 2, 3] : [1, 3, 2, 0]
+        let clients = ClientsMachine(version: version)
         for number in 0..<4 { clients.run("EVAL return(\(number)) 0") }
         for command in ["EVALSHA \(hash(0)) 0", "EVAL return(2) 0", "EVALSHA \(hash(0)) 0"] { clients.run(command) }
         for number in 4..<ScriptCache.evaluatedMax { clients.run("EVAL return(\(number)) 0") }
         if reloads { try clients.reload() }
-        for (step, number) in row.order.enumerated() {
+        for (step, number) in order.enumerated() {
             #expect(clients.run("SCRIPT EXISTS \(hash(number))") == "*1|:1")
             clients.run("EVAL return(\(1000 + step)) 0")
             #expect(clients.run("SCRIPT EXISTS \(hash(number))") == "*1|:0")
