@@ -86,7 +86,7 @@ import Testing
         #expect(
             ask("GET n", script, "GET n", script, "INCR n") == "$-1\r\n*2\r\n:1\r\n:1\r\n$1\r\n1\r\n*2\r\n:1\r\n:2\r\n:3\r\n")
         #expect(leader.node?.machine.scriptsBegun == 2 && follower.node?.machine.scriptsBegun == 4)
-        #expect(follower.lines.count { $0.contains("script log: attempt") } == 2)
+        #expect(follower.lines.filter { $0.contains("script log: attempt") }.count == 2)
         let refused: String = ask(script + " info", "GET n")
         #expect(refused.contains("use EVAL_RO") && refused.hasSuffix("$1\r\n3\r\n"))
     }

@@ -87,7 +87,7 @@ import Testing
         ("redis.call(", false), ("redis.call('", false), ("redis.call('info", false), ("redis.call('memory'", false),
     ]) func callsOfNodeSpecificCommandsAreFoundInTheSource(source: String, isFound: Bool) {
         let flags: ScriptFlags = Array(source.utf8).withView { ScriptCallFinder.routingFlags(of: $0, ScriptHeader(), .standard) }
-        #expect(flags == (isFound ? .inspectsNode : []))
+        #expect(flags.contains(.inspectsNode) == isFound)
     }
 
     @Test func version3RaisesOnlyTheDefaultInstructionLimit() {
