@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import Posix
+import RESP
 import Testing
 
 extension ClusterTests {

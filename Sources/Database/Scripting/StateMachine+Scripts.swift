@@ -26,7 +26,7 @@ extension StateMachine {
     /// Whether the script that has just run as a read stopped at its first write, without a reply. It must then go through the log.
     /// Discards what the attempt has caused.
     package func takeAbandonedScript() -> Bool {
-        guard execution.scriptRunner?.takeAbandonedRun() == true else { return false }
+        guard execution.scripting.runner?.takeAbandonedRun() == true else { return false }
         execution.events.removeAll()
         execution.deliveries.removeAll()
         return true
@@ -45,7 +45,7 @@ extension StateMachine {
     /// The route of a command that `runsScript`, given the current state.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
-        if clusterVersion >= .fifth && execution.scripts.isAging(scriptHash(command, arguments)) { return .readWhenKept }
+        if clusterVersion >= .fifth && execution.scripting.cache.isAging(scriptHash(command, arguments)) { return .readWhenKept }
         guard command.kind == .eval, let keys = parseInteger(arguments[2]),
             (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
         else { return .read }
